@@ -1,13 +1,14 @@
 """A short demonstration: `python -m sagaproof_scenarios.demo [REPORT_DIR]`, which `./dev run` calls.
 
-It explores the credit and order stories under single faults, each as a naive saga and on the runtime, and
-prints one problem with its timeline. It exits with 0 if only the naive sagas have findings.
+It explores one order under outages, first as a naive saga and then on the runtime. It exits with 0 if only
+the naive saga has a problem.
 """
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
+import textwrap
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -24,47 +25,49 @@ from sagaproof._report.text.lines import headline
 
 __all__ = ["main"]
 
-EXPECTED_STATUS: Final = {
-    "credit-late-push": "findings",
-    "credit-runtime": "clean",
-    "order-pairs": "findings",
-    "order-runtime": "clean",
+EXPECTED_STATUS: Final = {"order-pairs": "findings", "order-runtime": "clean"}
+
+_INTRODUCTIONS: Final = {
+    "order-pairs": (
+        "An order updates the CRM, creates an invoice and mails the customer. If the mail fails, the code "
+        "deletes the invoice. Can the invoice stay? sagaproof makes each call fail, and each compensation."
+    ),
+    "order-runtime": (
+        "The same order on sagaproof's runtime, which retries a compensation and alerts an operator if it "
+        "keeps failing:"
+    ),
 }
-SHOWN_SCENARIO: Final = "order-pairs"
 
 
 def main(arguments: Sequence[str] = ()) -> int:
     """Run the demonstration and return its exit code. Reports go to the directory given, if any."""
     output = Output(as_json=False)
-    # The expected findings stored with a scenario are those of its own settings, which may include pairs.
+    # The expected findings that are stored with a scenario are those of all its fault families.
     chosen = [replace(scenario(name), expected=None) for name in EXPECTED_STATUS]
-    report = build(explore_scenarios(chosen, Options(faults=1), output))
+    report = build(explore_scenarios(chosen, Options(families=("outage",)), output))
     output.out.print("\n".join(_lines(report, output.out.width)), soft_wrap=True)
     if arguments:
         for path in write_reports(report, Path(arguments[0])):
             output.err.print(f"report: {path}", soft_wrap=True)
     statuses = {part.name: part.status for part in report.scenarios}
     if statuses != EXPECTED_STATUS or any(part.incomplete for part in report.scenarios):
-        output.err.print("error: expected complete runs, with findings in the naive sagas only")
+        output.err.print("error: expected complete runs, with a problem in the naive saga only")
         return 1
     return 0
 
 
-def _lines(report: Report, width: int) -> list[str]:
-    lines: list[str] = []
+def _lines(report: Report, width: int) -> Iterator[str]:
     for part in report.scenarios:
-        lines += [f"{part.name}: {headline(part)}", f"  {scenario(part.name).story}"]
-        lines += [f"  {problem}" for problem in (*part.errors, *part.incomplete)]
-    for part in report.scenarios:
-        if part.name == SHOWN_SCENARIO and part.problems:
-            lines += [
-                "",
-                f"The worst problem in {part.name}:",
-                "",
-                *problem_card(part.problems[0], width=width),
-            ]
-    runs = sum(part.runs for part in report.scenarios)
-    return [*lines, "", f"{runs} runs with single faults. All scenarios, with pairs: sagaproof run"]
+        yield from textwrap.wrap(_INTRODUCTIONS[part.name], width)
+        yield ""
+        yield f"{part.name}: {headline(part, verbose=False)}"
+        yield from (f"  {reason}" for reason in (*part.errors, *part.incomplete))
+        for problem in part.problems:
+            yield ""
+            yield from problem_card(problem, width=width, verbose=False)
+        yield ""
+    yield "With timeouts, lost responses and crashes too:  ./dev run order-pairs"
+    yield "On your own project:                            pytest --saga-audit"
 
 
 if __name__ == "__main__":

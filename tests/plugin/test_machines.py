@@ -283,3 +283,28 @@ def test_a_machine_that_tests_nothing_is_not_reported_as_clean(example):
     scenario = scenario_of(ran)
     assert scenario.status == "incomplete"
     assert "no fault was injected" in scenario.incomplete[0]
+
+
+def test_a_machine_whose_failure_the_test_catches_is_not_reported_as_clean(example):
+    source = """
+        import pytest
+        from hypothesis import settings
+        from hypothesis.stateful import invariant
+        from sagaproof import AgentMachine
+        from sagaproof._api.registry import scenario
+
+        class Machine(AgentMachine.of(scenario("credit-runtime"))):
+            options = {"level": "basic", "faults": 0}
+
+            @invariant()
+            def never_holds(self):
+                raise LookupError
+
+        def test_it():
+            with pytest.raises(LookupError):
+                Machine.run(settings(max_examples=2, database=None))
+    """
+    ran = example({"test_it": source}).run("--saga-report=out").came_to(0, passed=1)
+
+    (machine,) = from_json(ran.text("out/report.json")).scenarios
+    assert machine.status == "incomplete"

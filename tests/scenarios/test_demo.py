@@ -1,32 +1,21 @@
 """The demonstration behind `./dev run`."""
 
-from __future__ import annotations
-
-import json
-from pathlib import Path
-
-import pytest
-
+from sagaproof._report.json_file import from_json
 from sagaproof_scenarios import demo
 
 
-@pytest.mark.soak
-def test_the_demo_stays_within_its_budget_of_runs(tmp_path: Path) -> None:
+def test_the_mail_fails_and_the_invoice_stays(tmp_path, capsys):
     assert demo.main([str(tmp_path)]) == 0
 
-    scenarios = json.loads((tmp_path / "report.json").read_text(encoding="utf-8"))["scenarios"]
-    assert {one["name"]: one["status"] for one in scenarios} == demo.EXPECTED_STATUS
-    assert sum(one["runs"] for one in scenarios) <= 5_000
+    naive, correct = from_json((tmp_path / "report.json").read_text(encoding="utf-8")).scenarios
+    (problem,) = naive.problems
+    assert problem.id == "silent-compensation-failure"
+    assert problem.example.plan == "billing.delete_invoice.1=503,mail.send.1=503"
+    assert correct.status == "clean"
+    assert problem.example.replay in capsys.readouterr().out
 
 
-@pytest.mark.parametrize(("expected", "code"), [("findings", 0), ("clean", 1)])
-def test_the_demo_shows_one_bug_and_fails_on_an_unexpected_status(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], expected: str, code: int
-) -> None:
-    monkeypatch.setattr(demo, "EXPECTED_STATUS", {"order-pairs": expected})
+def test_the_demo_fails_on_an_unexpected_status(monkeypatch):
+    monkeypatch.setattr(demo, "EXPECTED_STATUS", {"order-pairs": "clean"})
 
-    assert demo.main() == code
-
-    out = capsys.readouterr().out
-    assert "<- fault 1" in out
-    assert out.count("sagaproof replay order-pairs") == 1
+    assert demo.main() == 1

@@ -233,25 +233,35 @@ class AgentMachine(AgentRules):
     def _run_search(cls, how: settings | None, *, brief: bool) -> MachineResult:
         __tracebackhide__ = True
         with cls._new_session() as session:
-            how = at_leisure(how or usual())
             result = MachineResult(session.trials.subject.name, cls, session, {})
             RESULTS.append(result)
             session.on_problem = announce
-            token = _SESSION.set(session)
             try:
-                found = failures_of(cls, session, how, cls._promoted_max())
-                reports = {failure: _reported(failure, result, brief=brief) for failure in found}
-            finally:
-                _SESSION.reset(token)
-                session.trials.conclude(session.found, {kind.problem for kind in session.omitted})
-            failures = [reports[failure] for failure in result.ranked(found)]
-            if len(failures) > 1:
-                raise ExceptionGroup(f"{len(failures)} failures", failures)
-            if failures:
-                raise failures[0]
-            result.require_not_vacuous()
-            require_matches(session.trials.subject.patterns, session.trials.runner.world.state.operations)
+                cls._search_into(result, at_leisure(how or usual()), brief=brief)
+            except Exception as error:
+                result.error = error
+                raise
             return result
+
+    @classmethod
+    def _search_into(cls, result: MachineResult, how: settings, *, brief: bool) -> None:
+        """Search, and raise the problems or the reason why the search proves nothing."""
+        __tracebackhide__ = True
+        session = result.session
+        token = _SESSION.set(session)
+        try:
+            found = failures_of(cls, session, how, cls._promoted_max())
+            reports = {failure: _reported(failure, result, brief=brief) for failure in found}
+        finally:
+            _SESSION.reset(token)
+            session.trials.conclude(session.found, {kind.problem for kind in session.omitted})
+        failures = [reports[failure] for failure in result.ranked(found)]
+        if len(failures) > 1:
+            raise ExceptionGroup(f"{len(failures)} failures", failures)
+        if failures:
+            raise failures[0]
+        result.require_not_vacuous()
+        require_matches(session.trials.subject.patterns, session.trials.runner.world.state.operations)
 
     @classmethod
     @contextmanager

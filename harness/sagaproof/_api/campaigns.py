@@ -27,7 +27,7 @@ from sagaproof._drivers.protocol import no_recovery
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.fault import applicable
 from sagaproof._model.fault_table import FAULTS
-from sagaproof._model.notice import Notice, harness_error
+from sagaproof._model.notice import Notice, harness_error, skipped_checks
 from sagaproof._model.operation import RELAYS, STORE_HOOKS, durable_write
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Phase
@@ -158,7 +158,7 @@ def campaign_of_call(
     except SagaproofError as error:
         return failed_campaign(exploration.name, settings, error)
     campaign = run_campaign(subject, settings, Selection(plan), world=world)
-    Collector(campaign).note(*exploration.notes)
+    Collector(campaign).add(*skipped_checks(exploration.skip_checks))
     world.close()
     return campaign
 

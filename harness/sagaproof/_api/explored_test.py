@@ -175,11 +175,6 @@ class Exploration:
         return replace(settings, when=parse_conditions(self.when)) if self.when else settings
 
     @property
-    def notes(self) -> list[str]:
-        """A note for the report on each skipped check."""
-        return [f"check {slug} is skipped: {reason}" for slug, reason in self.skip_checks.items()]
-
-    @property
     def site(self) -> tuple[str, int]:
         """The file and the 1-based line of the body."""
         code = self.body.__code__

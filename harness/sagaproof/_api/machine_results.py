@@ -13,13 +13,13 @@ from sagaproof._machine.session import Session, Violation
 from sagaproof._machine.untested_tools import why_no_effect
 from sagaproof._machine.vacuous import VacuousMachine
 from sagaproof._model.history import History
-from sagaproof._model.notice import incomplete
+from sagaproof._model.notice import incomplete, skipped_checks
 from sagaproof._model.script import Answer, OtherWrite, Script, ToolCall
 from sagaproof._printable import printable
 from sagaproof._report.build.scenario import build_scenario
 from sagaproof._report.formatting import to_json_value
 from sagaproof._report.redactor import Redactor
-from sagaproof._report.text.card import brief_card, problem_card
+from sagaproof._report.text.card import problem_card
 from sagaproof._search.campaign import Campaign, RegressionTest
 from sagaproof._search.collector import Collector
 from sagaproof._search.expected_findings import Outcome
@@ -41,6 +41,8 @@ class MachineResult:
     machine: type
     session: Session
     programs: dict[Kind, str]
+    error: Exception | None = None
+    """What the machine raised. Its test may have caught that, but the machine has still not passed."""
 
     def require_not_vacuous(self) -> None:
         """Raise `VacuousMachine` if no call took effect or no fault was injected."""
@@ -75,9 +77,9 @@ class MachineResult:
         sample = replace(trials.campaign.sample, examples=self.session.tables.examples, tests=tests)
         notes = [notice for notice in trials.campaign.notices if not notice.fails]
         campaign = replace(trials.campaign, name=name, sample=sample, notices=notes)
-        skipped = getattr(self.machine, "skip_checks", {}).items()
-        skips = (f"check {slug} is skipped: {reason}" for slug, reason in skipped)
-        Collector(campaign).note(*self.session.notes, *skips)
+        collector = Collector(campaign)
+        collector.add(*self.session.notices)
+        collector.add(*skipped_checks(getattr(self.machine, "skip_checks", {})))
         return campaign
 
     def ranked(self, failures: Sequence[Exception]) -> list[Exception]:
@@ -157,9 +159,13 @@ def failure_report(trials: Trials, trial: Trial, kind: Kind, program: str, *, br
     campaign.sample.tests = dict.fromkeys(campaign.sample.shrunk, _named(program))
     problems = build_scenario(Outcome(campaign)).problems
     problem = next((one for one in problems if one.id == kind.problem), problems[0])
-    headline = f"{problem.id} under {trial.plan or 'no fault'}; violated: {', '.join(trial.violated)}"
+    headline = f"{problem.id} under {trial.plan or 'no fault'}"
+    card = problem_card(problem, verbose=not brief)
+    if brief:
+        card.append(_HOW_TO_KEEP)
+    else:
+        headline += f"; violated: {', '.join(trial.violated)}"
     headline += f" (level {trials.settings.level})"
-    card = [*brief_card(problem), _HOW_TO_KEEP] if brief else problem_card(problem)
     return printable("\n".join([headline, "", *card, ""]))
 
 

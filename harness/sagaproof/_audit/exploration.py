@@ -28,7 +28,8 @@ from sagaproof._report.formatting import PathShortener, one_line
 from sagaproof._report.json_file import as_json
 from sagaproof._report.problems import new_problems
 from sagaproof._report.schema import ProblemPart, Report, ScenarioPart
-from sagaproof._report.text.card import replay_lines
+from sagaproof._report.text.messages import notice_messages
+from sagaproof._report.text.trace import replay_lines
 from sagaproof._sandbox import real_time
 from sagaproof._search.campaign import Campaign
 from sagaproof.errors import SagaproofError
@@ -62,7 +63,7 @@ def explore_test(
         "problems": [],
         "known": 0,
         "accepted": [],
-        "notes": [],
+        "messages": [],
         "trace": [],
         "whole": "",
     }
@@ -74,7 +75,7 @@ def explore_test(
         inference = Inference(recording)
         is_explored = _explore(item, inference, session, deadline, result, helpers)
         if not is_explored and inference.tables is not None and real_time.monotonic() < deadline:
-            result["notes"].append(f"its database is left out, because {result['reason']}")
+            result["messages"].append(f"gap: its database is left out, because {result['reason']}")
             inference = Inference(recording, with_database=False)
             is_explored = _explore(item, inference, session, deadline, result, helpers)
         if is_explored:
@@ -163,7 +164,7 @@ def _conclude(
     result["problems"] = [problem.model_dump_json() for problem in new]
     result["known"] = len(problems) - len(new)
     result["accepted"] = list(inference.accepted_failures())
-    result["notes"] += part.notes
+    result["messages"] += map(str, notice_messages(part, verbose=True))
     result["trace"] = [] if part.replayed is None or new else replay_lines(part.replayed)
     result["whole"] = _publish(report, session)
     return True

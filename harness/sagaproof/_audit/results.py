@@ -38,7 +38,7 @@ class TestResult(TypedDict):
     problems: list[str]
     known: int
     accepted: list[str]
-    notes: list[str]
+    messages: list[str]
     trace: list[str]
     whole: str
 

@@ -11,7 +11,7 @@ from sagaproof._checks.mistakes import harm_order
 from sagaproof._plugin.scan import NOTHING_FOUND, unknown_lines
 from sagaproof._report.formatting import plural, shorten
 from sagaproof._report.schema import ProblemPart
-from sagaproof._report.text.card import place_of, problem_card
+from sagaproof._report.text.card import details_hint, place_of, problem_card
 
 _REASON_MAX: Final = 200
 
@@ -45,8 +45,10 @@ def summary_lines(results: Results, *, width: int, verbose: bool) -> Iterator[st
     tests = sorted(results["tests"], key=lambda test: test["nodeid"])
     problems = ranked_problems(tests)
     for problem in problems:
-        yield from problem_card(problem, width=width)
+        yield from problem_card(problem, width=width, verbose=verbose)
         yield ""
+    if problems and not verbose:
+        yield details_hint(problems)
     for test in tests:
         yield from _test_lines(test, results, verbose=verbose)
     if verbose:
@@ -55,11 +57,13 @@ def summary_lines(results: Results, *, width: int, verbose: bool) -> Iterator[st
     elif accepted := {
         text.partition(" ")[0].partition("=")[0] for test in tests for text in test["accepted"]
     }:
-        yield f"The code seems to accept failures of {plural(len(accepted), 'operation')} on purpose; see -v."
+        operations = plural(len(accepted), "operation")
+        yield f"warning: the code seems to accept failures of {operations} on purpose; see -v"
     yield from results["errors"]
     yield from unknown_lines(results["unknown"], verbose=verbose)
     if results["blocked"]:
-        yield f"connections to {', '.join(results['blocked'])} were blocked; the audit reaches only loopback"
+        hosts = ", ".join(results["blocked"])
+        yield f"warning: connections to {hosts} were blocked; the audit reaches only loopback"
     yield from _totals(results, problems)
 
 
@@ -82,11 +86,12 @@ def _test_lines(test: TestResult, results: Results, *, verbose: bool) -> Iterato
     )
     if test["reason"] and (verbose or has_cost or test["is_explored"]):
         reason = test["reason"] if verbose else shorten(test["reason"], _REASON_MAX)
-        yield f"{test['nodeid']}: {reason}"
+        yield f"gap: {test['nodeid']}: {reason}"
     elif verbose:
         yield f"{test['nodeid']}: {plural(test['runs'], 'run')}, {plural(len(test['problems']), 'problem')}"
     if verbose:
-        yield from (f"  note: {note}" for note in (*test["accepted"], *test["notes"]))
+        yield from (f"  warning: {text}" for text in test["accepted"])
+        yield from (f"  {message}" for message in test["messages"])
 
 
 def _totals(results: Results, problems: list[ProblemPart]) -> Iterator[str]:

@@ -29,6 +29,17 @@ EXIT_CODES: Final = (
 )
 
 JsonFlag = Annotated[bool, typer.Option("--json", help="Print only JSON on standard output.")]
+VerboseFlag = Annotated[
+    int,
+    typer.Option(
+        "--verbose",
+        "-v",
+        count=True,
+        metavar="",
+        show_default=False,
+        help="Add checks, tallies and notes. -vv adds every finding.",
+    ),
+]
 
 _Command = TypeVar("_Command", bound=Callable[..., None])
 
@@ -78,14 +89,14 @@ def echo(text: str, *, err: bool = False, nl: bool = True) -> None:
 class Output:
     """The streams of a command: results go to standard output, and messages to standard error.
 
-    With `as_json`, standard output receives only one JSON value. `show_all` prints every finding in full.
+    With `as_json`, standard output receives only one JSON value. `verbosity` counts -v.
     """
 
-    def __init__(self, *, as_json: bool, show_all: bool = False) -> None:
+    def __init__(self, *, as_json: bool, verbosity: int = 0) -> None:
         from sagaproof._report.text.console import EscapingConsole
 
         self.as_json = as_json
-        self.show_all = show_all
+        self.verbosity = verbosity
         self._stdout = sys.stdout
         self.out = EscapingConsole(file=sys.stdout, highlight=False, markup=False, emoji=False)
         self.err = EscapingConsole(stderr=True, highlight=False, markup=False, emoji=False)

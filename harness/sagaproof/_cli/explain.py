@@ -1,10 +1,12 @@
-"""The `sagaproof explain` command: the documentation of a problem, a check, an error or a fault."""
+"""The `sagaproof explain` command: the documentation of any id that sagaproof prints."""
 
 from __future__ import annotations
 
+import re
 import textwrap
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from difflib import get_close_matches
+from functools import partial
 from importlib.resources import files
 from typing import Annotated, Any, Final
 
@@ -14,16 +16,22 @@ from rich.markdown import Markdown
 from rich.table import Table
 from rich.text import Text
 
-from sagaproof._api.registry import planted
+from sagaproof._api.registry import Planted, planted
+from sagaproof._checks import catalogue
+from sagaproof._checks.base import Builtin
 from sagaproof._checks.mistakes import Mistake, severity_text, title_of
 from sagaproof._cli.common import Output
 from sagaproof._cli.listing import fault_data
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._problems.advice import general_advice
 from sagaproof._report.check_docs import Explanation, error_pages, explanations
+from sagaproof._search.levels import LEVELS, Profile
+from sagaproof._sometimes.agent import gave_up_at
+from sagaproof._sometimes.catalogue import sometimes
+from sagaproof._sometimes.protocol import Sometimes
 from sagaproof.errors import UsageError, suggest
 
-EPILOG: Final = "Exit codes: 0 explained. 3 no such problem, check, error or fault."
+EPILOG: Final = "Exit codes: 0 explained. 3 no such id."
 
 _WIDTH = 110
 
@@ -32,46 +40,113 @@ def explain_command(
     slug: Annotated[
         str | None,
         typer.Argument(
-            metavar="SLUG", help="A problem, a check, an error or a fault. Default: list all checks."
+            metavar="SLUG", help="An id from any output, or a plan. Default: list the problems and checks."
         ),
     ] = None,
 ) -> None:
-    """Explain a problem, a check, an error or a fault."""
+    """Explain a problem, or any other id that sagaproof prints."""
     output = Output(as_json=False)
     with output.exit_on_error():
         print_explanation(slug, output.out)
 
 
 def explanation_page(slug: str) -> str:
-    """Return the Markdown page for a slug. Raises `UsageError` with a suggestion if there is none."""
-    known = explanations()
-    if slug not in known and slug in error_pages():
-        return f"# {slug}\n\n{error_pages()[slug]}"
-    if slug in set(Mistake):
-        return _problem_page(Mistake(slug))
-    if slug not in known:
-        if pages := _fault_pages(slug):
-            return pages
-        names = [*known, *Mistake, *error_pages(), *FAULTS]
-        nearest = suggest(slug, get_close_matches(slug, names, n=1, cutoff=0.5) or known)
-        raise UsageError(f"there is no check, problem, error or fault named {slug!r}", advice=nearest)
-    one = known[slug]
-    parts = [f"# {slug}", f"**{one.effect}**", "\n".join(_facts(one)), one.page.strip(), _skip_hint(one)]
-    return "\n\n".join([*parts, "## Exact definition", one.exactly]) + "\n"
+    """Return the Markdown page for an id. Raises `UsageError` with a suggestion if there is none."""
+    slug = slug.strip().removeprefix("[").removesuffix("]")  # a problem's id is printed in brackets
+    known = list(_pages())
+    # Ids of two kinds can be equal, as a fault and its family are. Each then gets its page.
+    pages = [render() for name, render in known if name == slug]
+    if faults := _fault_pages(slug):
+        pages.insert(0, faults)
+    if depth := re.fullmatch(r"agent-gave-up-at-depth-(\d{1,4})", slug):
+        pages.append(_sometimes_page(gave_up_at(int(depth[1]))))
+    # Looking for a planted bug imports all scenarios, so it comes last.
+    pages = pages or [_planted_page(bug) for bug in planted() if bug.id == slug]
+    if pages:
+        return "\n".join(pages)
+    nearest = get_close_matches(slug, [*(name for name, _ in known), *FAULTS], n=1, cutoff=0.5)
+    advice = suggest(slug, nearest) if nearest else "`sagaproof explain` lists the problems and checks."
+    raise UsageError(f"{slug!r} is not a built-in id", advice=advice)
+
+
+def _pages() -> Iterator[tuple[str, Callable[[], str]]]:
+    """Yield each id of a fixed list, with the function that renders its page."""
+    for mistake in Mistake:
+        yield mistake.value, partial(_problem_page, mistake)
+    for slug, check in explanations().items():
+        yield slug, partial(_check_page, check)
+    for state in sometimes():
+        yield state.slug, partial(_sometimes_page, state)
+    for name, level in LEVELS.items():
+        yield name, partial(_level_page, level)
+    for family in dict.fromkeys(fault.family for fault in FAULTS.values()):
+        for spelling in {family, family.replace(" ", "-")}:
+            yield spelling, partial(_family_page, family)
+    for slug, text in (*error_pages().items(), *_other_ids()):
+        yield slug, partial("# {}\n\n{}".format, slug, text)
+
+
+def _other_ids() -> Iterator[tuple[str, str]]:
+    """Yield the ids that a sentence explains, each with that sentence and the heading of its section."""
+    text = (files("sagaproof") / "_cli" / "other_ids.md").read_text(encoding="utf-8")
+    for section in text.split("\n## ")[1:]:
+        heading = section.partition("\n")[0]
+        for slug, meaning in re.findall(r"^- `(.+?)`: (.+)$", section, re.MULTILINE):
+            yield slug, textwrap.fill(f"{heading}: {meaning}", _WIDTH) + "\n"
+
+
+def _check_page(check: Explanation) -> str:
+    parts = [f"# {check.slug}", f"**{check.effect}**", "\n".join(_facts(check)), check.page.strip()]
+    return "\n\n".join([*parts, _skip_hint(check), "## Exact definition", check.exactly]) + "\n"
+
+
+def _sometimes_page(state: Sometimes) -> str:
+    stages = "".join(f"{number}. {words}\n" for number, words in enumerate(state.words, start=1))
+    return (
+        f"# {state.slug}\n\nA sometimes property: at least one run should pass through these stages.\n\n"
+        f"{stages}\nMissing it fails a test only if `require_sometimes=` asks for it.\n"
+    )
+
+
+def _level_page(level: Profile) -> str:
+    lines = [f"# {level.name}", "", f'A level. Select it with `level="{level.name}"` or `--saga-level`.', ""]
+    if level.adds:
+        lines.append(_item(f"To the level below, it adds {level.adds}."))
+    faults = "all that are not opt-in" if level.faults is None else ", ".join(sorted(level.faults))
+    return "\n".join([*lines, _item(f"Faults: {faults}."), ""])
+
+
+def _family_page(family: str) -> str:
+    names = ", ".join(name for name, fault in FAULTS.items() if fault.family == family)
+    return f"# {family}\n\n" + textwrap.fill(f"A family of faults, for `families=`: {names}.", _WIDTH) + "\n"
+
+
+def _planted_page(bug: Planted) -> str:
+    kind = "A correct saga" if bug.is_control else "A planted bug"
+    story = textwrap.fill(bug.story, _WIDTH)
+    return f"# {bug.id}\n\n{story}\n\n{kind}. Run it with `sagaproof selfcheck {bug.id}`.\n"
 
 
 def _problem_page(mistake: Mistake) -> str:
     title, fix = title_of(mistake, ""), textwrap.fill(general_advice(mistake), _WIDTH)
     summary = f"**{title[0].upper()}{title[1:]}.** Severity: {severity_text(mistake)}."
     page = f"# {mistake}\n\n{summary}\n\n## The fix\n\n{fix}\n"
+    checks = [
+        check.slug
+        for check in catalogue.ALL
+        if isinstance(check, Builtin) and check.traits.mistake is mistake
+    ]
+    if checks:
+        commands = "".join(f"- `sagaproof explain {slug}`\n" for slug in checks)
+        page += f"\nFor an example with its fix, see:\n\n{commands}"
     details = files("sagaproof") / "_explain_problems" / f"{mistake}.md"
     return f"{page}\n{details.read_text(encoding='utf-8')}" if details.is_file() else page
 
 
 def print_explanation(slug: str | None, console: Console) -> None:
-    """Print a page, or without a slug a line for each check. Markdown is rendered only on a terminal."""
+    """Print a page, or without a slug a list of ids. Markdown is rendered only on a terminal."""
     if slug is None:
-        _print_checks(console)
+        _print_ids(console)
         return
     text = explanation_page(slug)
     if console.is_terminal:
@@ -110,12 +185,16 @@ def _skip_hint(one: Explanation) -> str:
     )
 
 
-def _print_checks(console: Console) -> None:
+def _print_ids(console: Console) -> None:
     table = Table(box=None, show_header=False, padding=(0, 2, 0, 0))
     table.add_column(no_wrap=True)
     table.add_column(overflow="fold")
-    for one in explanations().values():
-        table.add_row(Text(one.slug), Text(one.effect))
+    table.add_row(Text("problems", style="bold"))
+    for mistake in sorted(Mistake):
+        table.add_row(Text(f"  {mistake}"), Text(title_of(mistake, "")))
+    table.add_row(Text("checks", style="bold"))
+    for check in explanations().values():
+        table.add_row(Text(f"  {check.slug}"), Text(check.effect))
     console.print(table)
 
 

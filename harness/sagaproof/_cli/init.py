@@ -30,7 +30,7 @@ def init_command(
         str | None,
         typer.Option(
             metavar="NODEID",
-            help="Record this test and write an explored one. Find one with pytest --saga-scan.",
+            help="Record this test and write an explored one. pytest --saga-audit prints the id.",
             show_default=False,
         ),
     ] = None,
@@ -47,7 +47,7 @@ def init_command(
         bool, typer.Option("--dry-run", help="Print what would be written; write nothing.")
     ] = False,
 ) -> None:
-    """Write a first explored test: from an existing test, or as an example with skeletons."""
+    """Write an explored test: from an existing test, or as an example."""
     try:
         if not folder.is_dir():
             raise UsageError(f"there is no folder {folder}", advice="Create it, or name another one.")
@@ -120,10 +120,7 @@ def _next_steps(folder: Path, scaffold: Scaffold, *, has_example: bool) -> Itera
     if folder.resolve() != Path.cwd():
         yield f"cd {shlex.quote(typer.format_filename(folder))}"
     if has_example:
-        yield f"Run the example, which fails with findings: pytest {file}"
-        yield "Read about a finding: sagaproof explain SLUG"
-    if scaffold.has_skeletons:
-        yield f"Test your own code: complete a commented skeleton in {file}"
-    if scaffold.has_tests:
-        yield "List tests that make several external writes: pytest --saga-scan"
-        yield "Explore one: sagaproof init --from-test NODEID"
+        yield f"Run the example, which fails with problems: pytest {file}"
+    else:
+        yield f"Complete the commented skeleton in {file}"
+    yield "If your code has tests, find its problems with them: pytest --saga-audit"

@@ -10,7 +10,7 @@ import typer
 
 from _sagaproof_options import REPORT, parse_arguments
 from sagaproof._api.report_outputs import Publisher
-from sagaproof._cli.common import CommandExit, JsonFlag, Output, table_options
+from sagaproof._cli.common import CommandExit, JsonFlag, Output, VerboseFlag, table_options
 from sagaproof._input import REPORT_BYTES_MAX, read_text, reason
 from sagaproof._report.diff import diff_lines, difference
 from sagaproof._report.files import write_atomically
@@ -44,11 +44,12 @@ def report_command(
         Path | None, typer.Option("--out", "-o", metavar="FILE", help="Write the report as JSON.")
     ] = None,
     html: Annotated[Path | None, typer.Option(metavar="FILE", help="Write the report as HTML.")] = None,
+    verbose: VerboseFlag = 0,
     as_one_json: JsonFlag = False,
     **options: Any,
 ) -> None:
     """Merge reports, compare two, or show one."""
-    output = Output(as_json=as_one_json)
+    output = Output(as_json=as_one_json, verbosity=verbose)
     with output.exit_on_error():
         if schema:
             output.write_json(json.dumps(json_schema(), indent=1) + "\n")
@@ -110,9 +111,9 @@ def _print_report(report: Report, output: Output, *, in_full: bool) -> None:
         output.write_report(report)
         return
     for scenario in report.scenarios if in_full else ():
-        print_scenario(scenario, output.out)
+        print_scenario(scenario, output.out, verbosity=output.verbosity)
         output.out.print()
-    print_summary(report, output.out)
+    print_summary(report, output.out, verbose=output.verbosity > 0)
     for one in report.conflicts:
         place = " ".join(filter(None, (one.scenario, one.where)))
         output.out.print(f"conflict: {one.what} {place}: {one.text}", soft_wrap=True)

@@ -20,7 +20,7 @@ from sagaproof._api.registry import scenario as find_scenario
 from sagaproof._api.registry import scenarios
 from sagaproof._api.report_outputs import Publisher
 from sagaproof._api.subjects import subject_of_scenario
-from sagaproof._cli.common import CommandExit, JsonFlag, Output, table_options
+from sagaproof._cli.common import CommandExit, JsonFlag, Output, VerboseFlag, table_options
 from sagaproof._model.notice import harness_error
 from sagaproof._plugin.reports import SessionReport
 from sagaproof._plugin.session import session_of
@@ -36,7 +36,7 @@ from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof.errors import SagaproofError, UsageError, suggest
 
-AllFlag = Annotated[bool, typer.Option("--all", help="Print every finding in full, not only the first few.")]
+AllFlag = Annotated[bool, typer.Option("--all", help="Print every finding, like -vv.")]
 
 _OUTPUT_OPTIONS: Final = frozenset({"report", "junit", "markdown", "write_baseline"})
 """These are not passed to pytest: the command writes the files once, for tests and scenarios together."""
@@ -52,12 +52,13 @@ def run_command(
     accept: Annotated[
         bool, typer.Option("--accept", help="Save the findings of each scenario as its expected ones.")
     ] = False,
+    verbose: VerboseFlag = 0,
     show_all: AllFlag = False,
     as_json: JsonFlag = False,
     **options: Any,
 ) -> None:
-    """Explore scenarios, or the @explore tests of a file, and report the findings."""
-    output, given = Output(as_json=as_json, show_all=show_all), parse_arguments(options)
+    """Explore scenarios, or the @explore tests of a file, and report the problems."""
+    output, given = Output(as_json=as_json, verbosity=2 if show_all else verbose), parse_arguments(options)
     chosen = targets or []
     raise CommandExit(
         produce_report(
@@ -81,7 +82,7 @@ def _run(targets: Sequence[str], given: Mapping[str, Any], output: Output, *, ac
         raise UsageError(
             "no scenario is registered", advice="Install a package that provides scenarios, or name a test."
         )
-    reports = [run_tests(tests, given, show_all=output.show_all)] if tests else []
+    reports = [run_tests(tests, given, verbosity=output.verbosity)] if tests else []
     chosen = [replace(one, settings=publisher.adjust(one.settings)) for one in chosen]
     if outcomes := explore_scenarios(chosen, options, output, accept=accept):
         reports.append(publisher.evaluate(build(outcomes, stable="stable" in given)))
@@ -113,13 +114,13 @@ def _print_report(report: Report, output: Output, *, in_full: bool) -> None:
     for one in report.scenarios:
         # pytest has printed the tests. Expected findings are printed only for a single target.
         if not is_test(one.name) and (in_full or (one.findings and not one.expected_met)):
-            print_scenario(one, output.out, in_full=output.show_all)
+            print_scenario(one, output.out, verbosity=output.verbosity)
             output.out.print()
     if not report.scenarios:
         for problem in report.problems:
             output.err.print(f"error: {problem}", soft_wrap=True)
         return
-    print_summary(report, output.out)
+    print_summary(report, output.out, verbose=output.verbosity > 0)
 
 
 def _runnable_scenarios(output: Output) -> list[Scenario]:
@@ -187,7 +188,7 @@ def _expectation(scenario: Scenario, settings: Settings, campaign: Campaign) -> 
     if scenario.expected is None or campaign.errors:
         return None
     if _search_space(settings) != _search_space(scenario.settings):
-        Collector(campaign).note(
+        Collector(campaign).detail(
             "expected findings were not compared, because the settings differ from the scenario's own"
         )
         return None
@@ -255,7 +256,7 @@ def run_tests(
     targets: Sequence[str],
     options: Mapping[str, Any],
     *,
-    show_all: bool = False,
+    verbosity: int = 0,
     plugins: Sequence[object] = (),
 ) -> Report:
     """Run pytest with these options of the table, and return the report of its explored tests.
@@ -263,7 +264,7 @@ def run_tests(
     If pytest fails for another reason or runs no explored test, the report lists that as a problem.
     """
     listener = _ReportListener()
-    arguments = [*IN_PROCESS_ARGUMENTS, *(["-vv"] if show_all else [])]
+    arguments = [*IN_PROCESS_ARGUMENTS, *["-v"] * verbosity]
     for name, value in options.items():
         if name not in _OUTPUT_OPTIONS and value is not None:
             arguments += OPTIONS[name].pytest_arguments(value)

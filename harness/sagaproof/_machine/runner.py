@@ -30,6 +30,7 @@ from sagaproof._machine.rules import AgentRules
 from sagaproof._machine.run_script import Kind
 from sagaproof._machine.session import SearchEnded, Session, Violation
 from sagaproof._machine.stages import failed_level_note
+from sagaproof._model.notice import note
 from sagaproof.errors import SagaproofError
 
 _RESTARTS_MAX: Final = 5
@@ -207,16 +208,15 @@ class _Search:
             session.trials.runner.note(text, gap)
         level = session.trials.settings.level
         if session.seen and len(session.levels) > 1:
-            session.notes.append(
-                failed_level_note([trials.settings.level for trials in session.levels], level)
-            )
+            levels = [trials.settings.level for trials in session.levels]
+            session.notices.append(note(failed_level_note(levels, level)))
         if self._user_error is not None:
-            session.notes.append(
-                f"the search stopped early, at level {level}, because a rule or an invariant failed"
+            session.notices.append(
+                note(f"the search stopped early, at level {level}, because a rule or an invariant failed")
             )
         elif self._is_over:
             why = "fail-fast is on" if session.trials.settings.fail_fast else "report_multiple_bugs is off"
-            session.notes.append(f"the search stopped early, at the first problem, because {why}")
+            session.notices.append(note(f"the search stopped early, at the first problem, because {why}"))
         elif Phase.generate in self._how.phases:
             session.note_untested()
 

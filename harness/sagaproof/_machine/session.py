@@ -18,6 +18,7 @@ from sagaproof._machine.statistics import Matrix, Tables, ToolCount
 from sagaproof._machine.untested_tools import untested_tools
 from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._model.history import History
+from sagaproof._model.notice import Notice
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
 from sagaproof._problems.cause import Cause
@@ -77,7 +78,7 @@ class Session:
         omitted: The kinds that were seen, but are not reported because the search stops at the first.
         promoted: The scripts that were the first to reach a cell of the fault matrix.
         unmodelled: The requests that a dialect lacks. Their runs are neither judged nor counted.
-        notes: The notes on where the search stopped and on compensations that never ran.
+        notices: Where the search stopped, and the compensations that never ran. None fails the machine.
         on_problem: Is called when a level first shows a kind of problem, long before the search ends.
     """
 
@@ -93,7 +94,7 @@ class Session:
             write_tools={tool: ToolCount() for tool in vocabulary.write_tools},
             application_calls=vocabulary.routes.application_calls,
         )
-        self.notes: list[str] = []
+        self.notices: list[Notice] = []
         self.on_problem: Callable[[Cause], None] = lambda _cause: None
         self.promotion: Promotion | None = None
         self.runs_started = 0
@@ -272,7 +273,7 @@ class Session:
             if tool not in self.unmodelled.by_tool:
                 self.trials.runner.note(f"the tool {tool} {text}", f"the tool {tool}")
         gaps = self.coverage.gaps(declared)
-        self.notes += [gap.text for gap in gaps if gap.kind != "uncalled"]
+        self.notices += [gap._replace(fails=False) for gap in gaps if gap.kind != "uncalled"]
 
     def _compared(self, history: History) -> History:
         """Return the history with the fault-free run that a replay would compare it with."""

@@ -1,11 +1,11 @@
-"""Everything that a campaign reports besides its problems and warnings: notes, gaps and harness errors.
+"""Everything that a campaign reports besides its problems and remaining effects: notes, gaps and errors.
 
 Code decides by the kind and the subject of a notice. Its text is for people, and may be reworded freely.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Final, Literal, NamedTuple, TypeAlias, get_args
 
 from sagaproof._model.plan import Plan
@@ -51,12 +51,12 @@ class Notice(NamedTuple):
 
 
 def note(text: str) -> Notice:
-    """Return a notice that the user should read, although it fails nothing."""
+    """Return a notice that is printed as a warning: the user should read it, although it fails nothing."""
     return Notice("note", "", text)
 
 
 def detail(text: str) -> Notice:
-    """Return a notice that calls for no action."""
+    """Return a notice that calls for no action, and is printed only with -v."""
     return Notice("detail", "", text)
 
 
@@ -68,6 +68,11 @@ def incomplete(reason: str) -> Notice:
 def skipped_plans(count: int, reason: str) -> Notice:
     """Return the notice that some plans were to run and did not."""
     return Notice("skipped", reason, f"{count} plans were skipped: {reason}", fails=True)
+
+
+def skipped_checks(reasons: Mapping[str, str]) -> list[Notice]:
+    """Return a notice for each entry of `skip_checks`."""
+    return [detail(f"check {slug} is skipped: {reason}") for slug, reason in reasons.items()]
 
 
 def harness_error(error: SagaproofError) -> Notice:

@@ -14,7 +14,7 @@ from sagaproof._machine.run_script import Found
 from sagaproof._machine.vacuous import VacuousMachine
 from sagaproof._model.notice import harness_error
 from sagaproof._plugin.regression_file import append_tests
-from sagaproof._plugin.reports import NOTES_MAX, CampaignSummary
+from sagaproof._plugin.reports import MESSAGES_MAX, CampaignSummary
 from sagaproof._report.check_docs import explain_command
 from sagaproof._report.files import write_atomically
 from sagaproof._report.formatting import plural
@@ -36,7 +36,7 @@ class MachineSummary(TypedDict):
 
 
 def machine_lines(machines: Sequence[MachineSummary], *, verbose: bool) -> list[str]:
-    """Return a line for each machine, with its notes and warnings, and with `verbose` its tables."""
+    """Return a line for each machine, with its gaps and warnings, and with `verbose` its tables."""
     blocks = (tuple(_lines(one["result"], one["campaign"], verbose=verbose)) for one in machines)
     return [line for block in dict.fromkeys(blocks) for line in block]
 
@@ -49,15 +49,16 @@ def _lines(result: Mapping[str, Any], campaign: CampaignSummary, *, verbose: boo
     found = {"error": "harness error", "incomplete": "incomplete"}.get(status, found)
     effort = f"{plural(result['examples'], 'example')} in {plural(result['runs'], 'run')}"
     yield f"{result['name']}  {effort}: {found}" + (f"; gaps: {', '.join(gaps)}" if gaps else "")
-    yield from (f"  note: {note}" for note in campaign["notes"] if verbose or not campaign["failed"])
-    warnings = campaign["warnings"]
-    if campaign["failed"] and not verbose and warnings:  # the problems come first
-        warnings = [f"{plural(len(warnings), 'warning')} with -v"]
-    elif not verbose and len(warnings) > NOTES_MAX:
-        warnings = [*warnings[:NOTES_MAX], f"{plural(len(warnings) - NOTES_MAX, 'more warning')} with -v"]
-    yield from (f"  {line}" for line in (*warnings, campaign["level"]) if line)
+    limit = 0 if campaign["failed"] else MESSAGES_MAX  # the problems come first
+    for kind, lines in campaign["messages"].items():
+        shown = lines if verbose else lines[:limit]
+        yield from (f"  {line}" for line in shown)
+        if hidden := len(lines) - len(shown):
+            yield f"  {plural(hidden, f'more {kind}' if shown else kind)} with -v"
+    if campaign["level"]:
+        yield f"  {campaign['level']}"
     promoted = result["promoted"]
-    if promoted and promoted["scripts"]:
+    if verbose and promoted and promoted["scripts"]:
         left = f", {promoted['left']} faults skipped" if promoted["left"] else ""
         yield (
             f"  {promoted['scripts']} of {promoted['of']} new scripts were run with each single fault: "

@@ -16,8 +16,9 @@ from sagaproof._report.gates import Gates
 from sagaproof._report.json_file import from_json
 from sagaproof._report.problems import problems_of
 from sagaproof._report.schema import CodePart, GatePart, Report, ScenarioPart
-from sagaproof._report.text.card import replay_lines
-from sagaproof._report.text.lines import accepted_lines, level_line, sometimes_lines, warning_lines
+from sagaproof._report.text.lines import accepted_lines, level_line, sometimes_lines
+from sagaproof._report.text.messages import effect_warnings, gap_names, notice_messages
+from sagaproof._report.text.trace import replay_lines
 from sagaproof._report.text.undo_coverage import code_lines
 
 
@@ -116,15 +117,17 @@ def _relative_path(path: Path) -> str:
 
 
 class CampaignSummary(TypedDict):
-    """The result of a campaign as attached to a test report. It is plain JSON for pytest-xdist."""
+    """The result of a campaign as attached to a test report. It is plain JSON for pytest-xdist.
+
+    `messages` has the lines that the terminal summary may show, by their kind.
+    """
 
     status: str
     failed: bool
     line: str
     runs: int
     problems: int
-    notes: list[str]
-    warnings: list[str]
+    messages: dict[str, list[str]]
     level: str
     gaps: list[str]
     calls: list[str]
@@ -133,24 +136,32 @@ class CampaignSummary(TypedDict):
     whole: str
 
 
-NOTES_MAX: Final = 5
+MESSAGES_MAX: Final = 5
+_KINDS: Final = ("accepted problem", "gap", "warning", "note")
 _ALWAYS_LISTED: Final = ("incomplete", "empty")
 
 
-def summarize_campaign(part: ScenarioPart, line: str, whole: str = "") -> CampaignSummary:
+def summarize_campaign(
+    part: ScenarioPart, line: str, whole: str = "", *, verbose: bool = False
+) -> CampaignSummary:
     """Return the summary of a campaign. `whole` is its report as JSON, if that is needed at the end."""
     problems = [problem for problem in problems_of(part) if not (part.exit_code and problem.known)]
+    messages: dict[str, list[str]] = {kind: [] for kind in _KINDS}
+    # The message of a failed test has its accepted problems and its notices.
+    if not part.exit_code:
+        messages["accepted problem"] = accepted_lines(part)
+    notices = notice_messages(part, verbose=verbose) if verbose or not part.exit_code else []
+    for message in (*notices, *effect_warnings(part)):
+        messages[message.kind].append(str(message))
     return {
         "status": "known" if part.status == "findings" and not part.exit_code else part.status,
         "failed": bool(part.exit_code),
         "line": line,
         "runs": part.runs,
         "problems": len(problems),
-        "notes": list(part.notes),
-        # The message of a failed test lists its accepted problems itself.
-        "warnings": [*(() if part.exit_code else accepted_lines(part)), *warning_lines(part)],
+        "messages": messages,
         "level": level_line(part),
-        "gaps": list(part.unchecked),
+        "gaps": gap_names(part),
         "calls": [] if part.replayed is None or part.findings else replay_lines(part.replayed),
         "sometimes": sometimes_lines(part),
         "code": None if part.code is None else part.code.model_dump(mode="json"),
@@ -159,15 +170,13 @@ def summarize_campaign(part: ScenarioPart, line: str, whole: str = "") -> Campai
 
 
 def summary_lines(summaries: Mapping[str, CampaignSummary], *, verbose: bool) -> list[str]:
-    """Return the notes and warnings below the name of their test, then the totals.
+    """Return the gaps and warnings below the name of their test, then the totals.
 
-    A test that passes with gaps or had no plan also gets its headline. The headline and notes of a failed
+    A test that passes with gaps or had no plan also gets its headline. The headline and notices of a failed
     test are in its failure message, and only `verbose` repeats them. It includes every test, every note and
     the sometimes properties.
     """
     unseen = {name: one for name, one in summaries.items() if verbose or not one["failed"]}
-    notes = group_by_message((name, f"note: {note}") for name, one in unseen.items() for note in one["notes"])
-    warnings = group_by_message((name, line) for name, one in summaries.items() for line in one["warnings"])
     headlines = {
         name: one["line"]
         for name, one in unseen.items()
@@ -175,8 +184,11 @@ def summary_lines(summaries: Mapping[str, CampaignSummary], *, verbose: bool) ->
     }
     details = {name: [*summaries[name]["sometimes"]] if verbose else [] for name in headlines}
     hidden = []
-    for kind, messages in (("note", notes), ("warning", warnings)):
-        shown = messages if verbose else messages[:NOTES_MAX]
+    for kind in _KINDS:
+        messages = group_by_message(
+            (name, line) for name, summary in summaries.items() for line in summary["messages"][kind]
+        )
+        shown = messages if verbose else messages[:MESSAGES_MAX]
         for names, message in shown:
             details.setdefault(names, []).append(message)
         if more := len(messages) - len(shown):

@@ -65,7 +65,7 @@ def unknown_lines(calls: Sequence[str], *, verbose: bool) -> Iterator[str]:
         return
     shown = calls if verbose else calls[:_MAX_LISTED]
     more = f", and {len(calls) - len(shown)} more with -v" if len(shown) < len(calls) else ""
-    yield f"These calls to mocks were not understood, and do not count as writes: {', '.join(shown)}{more}"
+    yield f"gap: calls to mocks that were not understood and do not count as writes: {', '.join(shown)}{more}"
 
 
 class Scan:

@@ -33,6 +33,7 @@ from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.mocks.patches import watching_patches
 from sagaproof._intercept.network_guard import LeakGuard
 from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._model.notice import skipped_checks
 from sagaproof._model.plan import EMPTY
 from sagaproof._plugin.early_report import early_report, remember_failures
 from sagaproof._plugin.machines import (
@@ -288,7 +289,7 @@ class PytestSession:
         finally:
             self._running = None
             world.close()
-        Collector(campaign).note(*exploration.notes)
+        Collector(campaign).add(*skipped_checks(exploration.skip_checks))
         return campaign
 
     def _conclude(self, item: pytest.Function, campaign: Campaign) -> None:
@@ -321,22 +322,22 @@ class PytestSession:
     def _summary_of(self, report: Report) -> CampaignSummary:
         part = report.scenarios[0]
         whole = as_json(report) if self.session_report.publisher.wants_report() else ""
-        return summarize_campaign(part, first_line(part, replayed=self._plan), whole)
+        verbose = self._config.option.verbose > 0
+        line = first_line(part, replayed=self._plan, verbose=verbose)
+        return summarize_campaign(part, line, whole, verbose=verbose)
 
     def _failure_text(self, part: ScenarioPart) -> str:
-        in_full = self._config.option.verbose > 1
-        return failure_text(
-            part, replayed=self._plan, width=self.width, in_full=in_full, brief=self._is_brief
-        )
+        return failure_text(part, replayed=self._plan, width=self.width, verbosity=self._verbosity)
 
     @property
-    def _is_brief(self) -> bool:
-        """Whether the failure of an agent omits details. A replay is a request for them."""
-        return self._config.option.verbose < 1 and self._plan is None
+    def _verbosity(self) -> int:
+        """The number of -v for a failure. A replay is a request for details, and so counts as one."""
+        given: int = self._config.option.verbose
+        return max(given, 0 if self._plan is None else 1)
 
     def _omit_captured_output(self, report: pytest.TestReport) -> None:
         """Drop what the runs of an agent printed and logged, which can be thousands of lines."""
-        if self._is_brief:
+        if not self._verbosity:
             report.sections = [section for section in report.sections if not section[0].endswith(" call")]
 
     @property
@@ -384,6 +385,8 @@ class PytestSession:
         part = None
         for number, result in enumerate(results, start=1):
             campaign = result.campaign(item.nodeid if number == 1 else f"{item.nodeid} ({number})")
+            if result.error is not None and result.error is not error:  # the test caught it
+                record_failure(campaign, result.error)
             if error is not None and number == len(results):
                 record_failure(campaign, error)
             whole = self.report_of(campaign)

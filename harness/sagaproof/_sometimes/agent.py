@@ -16,7 +16,7 @@ def agent(scripts: Sequence[Script]) -> Iterator[Sometimes]:
     """Return the properties that these scripts can reach: giving up at each depth, and deciding again."""
     depths = [_steps(one) for script in scripts for one in script.endings() if one.give_up_after is not None]
     for depth in range(max(depths) + 1 if depths else 0):
-        yield _gave_up_at(depth)
+        yield gave_up_at(depth)
     replans = any(isinstance(script.after_restart, tuple) for script in scripts)
 
     def applies(facts: Facts) -> bool:
@@ -32,7 +32,9 @@ def agent(scripts: Sequence[Script]) -> Iterator[Sometimes]:
     )
 
 
-def _gave_up_at(depth: int) -> Sometimes:
+def gave_up_at(depth: int) -> Sometimes:
+    """Return the property that the agent gave up after this many successful steps."""
+
     def got_as_far(history: History) -> bool:
         return _succeeded(history) == depth
 

@@ -2,25 +2,32 @@
 
 from __future__ import annotations
 
+import ast
 import json
 import re
 from io import StringIO
+from pathlib import Path
+from typing import get_args
 
 import pytest
 from rich.console import Console
 
-from sagaproof import ToolError, World, explore
+from sagaproof import ToolError, World, explore, testing
 from sagaproof._api.failure import CampaignFailed
 from sagaproof._checks import catalogue
+from sagaproof._checks.mistakes import Mistake
 from sagaproof._cli import main as cli
 from sagaproof._cli.explain import explanation_page, print_explanation
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._report.build.scenario import build
-from sagaproof._report.check_docs import effect_of, explain_command, explanations
+from sagaproof._report.check_docs import effect_of, error_pages, explain_command, explanations
 from sagaproof._report.html.page import as_html
 from sagaproof._report.json_file import as_json
-from sagaproof._report.schema import Report
+from sagaproof._report.schema import GatePart, Report
+from sagaproof._search.coverage import UNDO_NEVER_RUN
 from sagaproof._search.expected_findings import Outcome
+from sagaproof._search.levels import LEVELS
+from sagaproof._sometimes.catalogue import sometimes
 from sagaproof.errors import UsageError
 
 SLUG = "truthful-claim"
@@ -42,16 +49,44 @@ def test_a_page_is_laid_out_on_a_terminal() -> None:
     assert "```" not in seen.getvalue()
 
 
-def test_without_a_slug_every_check_has_a_line(capsys: pytest.CaptureFixture[str]) -> None:
+def test_without_a_slug_every_problem_and_check_has_a_line(capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(["explain"]) == 0
     lines = capsys.readouterr().out.splitlines()
-    first_words = [line.split()[0] for line in lines if not line.startswith(" ")]
-    assert first_words == [check.slug for check in catalogue.ALL]
+    first_words = [line.split()[0] for line in lines if re.match(r"  \S", line)]
+    assert first_words == [*sorted(Mistake), *(check.slug for check in catalogue.ALL)]
+
+
+def test_every_id_in_the_source_has_a_page() -> None:
+    rules = set()
+    for path in Path(testing.__file__).parent.glob("*.py"):
+        for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
+            if isinstance(node, ast.Call) and getattr(node.func, "attr", "") == "require":
+                rules |= {rule.value for rule in ast.walk(node.args[1]) if isinstance(rule, ast.Constant)}
+    assert len(rules) > 25
+    gates = get_args(GatePart.model_fields["gate"].annotation)
+    families = {fault.family for fault in FAULTS.values()}
+    states = [*(state.slug for state in sometimes()), "agent-gave-up-at-depth-7"]
+    for name in (
+        *Mistake,
+        *error_pages(),
+        *LEVELS,
+        *families,
+        *states,
+        *rules,
+        *gates,
+        UNDO_NEVER_RUN,
+        "M01",
+    ):
+        assert f"# {name}\n" in explanation_page(name)
+
+
+def test_an_id_can_be_pasted_with_its_brackets() -> None:
+    assert explanation_page("[duplicate-write]") == explanation_page("duplicate-write")
 
 
 @pytest.mark.parametrize(
     ("wrong", "advice"),
-    [("truthfull-claim", "Did you mean 'truthful-claim'?"), ("zzz", "Known: ambiguous-pivot-is-pivot, ")],
+    [("truthfull-claim", "Did you mean 'truthful-claim'?"), ("zzz", "`sagaproof explain`")],
 )
 def test_a_slug_that_is_none_is_wrong_use(
     capsys: pytest.CaptureFixture[str], wrong: str, advice: str
@@ -59,7 +94,7 @@ def test_a_slug_that_is_none_is_wrong_use(
     assert cli.main(["explain", wrong]) == 3
     out, err = capsys.readouterr()
     assert out == ""
-    assert f"there is no check, problem, error or fault named {wrong!r}" in err
+    assert repr(wrong) in err
     assert advice in err
 
 
@@ -95,7 +130,7 @@ def test_the_page_of_a_choice_names_no_call_and_no_exclusion(plan: str) -> None:
 
 @pytest.mark.parametrize("written", ["lots", "mail.send.1=", "mail.send.1=lost,mail.send.2=lots"])
 def test_what_is_no_fault_is_not_explained(written: str) -> None:
-    with pytest.raises(UsageError, match="problem, error or fault named"):
+    with pytest.raises(UsageError, match=re.escape(repr(written))):
         explanation_page(written)
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import os
 import subprocess
 import sys
@@ -35,46 +34,7 @@ REFUND = """
         response.raise_for_status()
         return response.json()
 """
-CLIENTS = """
-    from shop.config import STOCK
-
-    class Stock:
-        def __init__(self, http):
-            self.http = http
-
-        def reserve(self, sku):
-            body = {"sku": sku}
-            return self.http.post(f"{STOCK}/reservations", json=body).raise_for_status().json()["id"]
-
-        def release(self, number):
-            self.http.post(f"{STOCK}/reservations/{number}/release").raise_for_status()
-
-    def charge(http, customer, amount):
-        body = {"customer": customer, "amount": amount}
-        http.post("https://pay.example/charges", json=body).raise_for_status()
-"""
-BUY = """
-    import httpx
-    from shop import clients
-    from shop.clients import Stock
-
-    def buy(customer: str, sku: str, amount: int) -> str:
-        with httpx.Client(timeout=5) as http:
-            stock = Stock(http)
-            held = stock.reserve(sku)
-            try:
-                clients.charge(http, customer, amount)
-            except httpx.HTTPError:
-                stock.release(held)
-                return "cancelled"
-        return "bought"
-"""
-SHOP = {
-    "shop/__init__.py": "",
-    "shop/config.py": 'STOCK = "https://stock.example"\n',
-    "shop/clients.py": CLIENTS,
-    "shop/buying.py": BUY,
-}
+SHOP = {"shop/__init__.py": "", "shop/buying.py": "def buy(): ..."}
 
 
 class Repository:
@@ -131,7 +91,7 @@ def uncommented(text: str) -> str:
 def assert_example_has_findings(repository: Repository) -> None:
     output = repository.pytest("--saga-faults=1")
     assert "rc=1" in output, output
-    assert "compensated-is-clean" in output, output
+    assert "[unknown-outcome]" in output, output
     assert "harness error" not in output
 
 
@@ -155,7 +115,7 @@ def test_example_runs_in_a_project_with_its_own_world_fixture(repository: Reposi
 def test_example_runs_in_an_empty_repository(repository: Repository) -> None:
     said = repository.init()
 
-    assert "no function that makes several HTTP writes" in said
+    assert "pytest --saga-audit" in said
     assert f"pytest {EXAMPLE}" in said
     assert set(repository.all()) == {EXAMPLE, "pyproject.toml"}
     assert tomllib.loads(repository.text("pyproject.toml")) == {"tool": {"sagaproof": {"faults": 2}}}
@@ -175,7 +135,7 @@ def test_example_runs_despite_unimportable_code_and_existing_settings(repository
     source = broken + textwrap.dedent(REFUND)
     repository.add({"money.py": source, "httpx.py": broken, "decimal.py": broken, "pyproject.toml": settings})
 
-    assert "money.refund" in repository.init()
+    repository.init()
     assert_example_has_findings(repository)
 
 
@@ -189,104 +149,24 @@ def test_file_for_a_named_saga_is_skipped(repository: Repository) -> None:
     assert "rc=0" in output
 
 
-def test_skeleton_declares_services_and_undos(repository: Repository) -> None:
-    said = repository.add(SHOP).init()
-
-    assert "shop.buying.buy (line 5): 3 HTTP writes" in said
-    assert uncommented(repository.text(f"tests/{EXAMPLE}")).splitlines() == [
-        "from sagaproof import explore, observed, write",
-        "from shop.buying import buy",
-        "",
-        'stock_api = observed("https://stock.example", canned=True, writes=[',
-        '    write("POST /reservations", undo="POST /reservations/{id}/release"),',
-        "])",
-        'pay_api = observed("https://pay.example", canned=True, writes=[',
-        '    write("POST /charges"),  # TODO: add undo= or irreversible=True',
-        "])",
-        "",
-        '@explore(saga=buy, systems=[stock_api, pay_api], level="basic")',
-        "def test_buy(respx_mock):",
-        '    raise NotImplementedError("TODO: mock the HTTP calls, then call buy(...)")',
-    ]
-
-
 @pytest.mark.parametrize(
-    ("imports", "statement"),
-    [
-        ("import httpx", "httpx.post(url)"),
-        ("from requests import post as send", "send(url=url)"),
-        ("import requests", "requests.Session().request('post', url)"),
-        ("import aiohttp", "await aiohttp.ClientSession().post(url)"),
-        ("import urllib3", "urllib3.PoolManager().request('POST', url)"),
-        ("import urllib.request", "urllib.request.urlopen(url, b'{}')"),
-        ("from urllib.request import Request, urlopen", "urlopen(Request(url, method='POST'))"),
-    ],
+    ("source", "name"),
+    [("def explore(): ...", "explore"), ("class Trips:\n    async def book(self): ...", "book")],
 )
-def test_writes_of_each_client_are_found_through_a_helper(
-    repository: Repository, imports: str, statement: str
-) -> None:
-    source = f"""
-        {imports}
-        async def _send(url): {statement}
-        async def order():
-            await _send("https://shop.test/holds")
-            await _send(url="https://shop.test/charges")
-    """
+def test_uncommented_skeleton_runs_up_to_its_todo(repository: Repository, source: str, name: str) -> None:
+    repository.add({"src/app/__init__.py": source}).init("--saga", name)
+    file = f"tests/test_saga_{name}.py"
 
-    said = repository.add({"shop.py": source}).init("--dry-run")
+    output = repository.add({file: uncommented(repository.text(file))}).pytest()
 
-    assert "shop.order (line 3): 2 HTTP writes" in said
-    assert 'write("POST /holds")' in said
-    assert 'write("POST /charges")' in said
-    assert "async def test_order(" in said
+    assert "NotImplementedError: TODO" in output
 
 
-def test_methods_callbacks_and_relative_imports_are_followed(repository: Repository) -> None:
-    api = """
-        import os, httpx
-        def call(method, path):
-            httpx.Client(base_url=os.environ["SEATS_URL"]).request(method, path)
-    """
-    trips = """
-        from . import call
-        class Trips:
-            def book(self, saga):
-                saga.step(self.hold, lambda seat: call("DELETE", f"/seats/{seat}"))
-            def hold(self):
-                call("POST", "/seats")
-    """
-    files = {"app/__init__.py": "from .api import call", "app/api.py": api, "app/trips.py": trips}
+def test_ambiguous_saga_lists_the_other_functions(repository: Repository) -> None:
+    said = repository.add({"a/money.py": REFUND, "money.py": REFUND}).init("--saga", "money.refund")
 
-    said = repository.add(files).init("--dry-run")
-
-    assert "from app.trips import Trips" in said
-    assert '@explore(saga=Trips.book, systems=[seats_api], level="basic")' in said
-    assert "TODO: use the real base URL (SEATS_URL)" in said
-    assert 'write("POST /seats", undo="DELETE /seats/{id}")' in said
-
-
-def test_reads_routes_queues_and_orm_calls_are_not_writes(repository: Repository) -> None:
-    source = """
-        import httpx
-        @app.post("/orders")
-        def create(queue, session, order):
-            httpx.get("https://shop.test/prices")
-            httpx.request("GET", "https://shop.test/stock")
-            queue.put(order)
-            session.delete(order)
-            httpx.post("https://shop.test/orders")
-    """
-
-    assert "no function that makes several HTTP writes" in repository.add({"shop.py": source}).init()
-
-
-def test_list_is_short_and_names_do_not_collide(repository: Repository) -> None:
-    said = repository.add({f"money{number}.py": REFUND for number in range(7)}).init()
-
-    assert "2 more; select one with --saga NAME" in said
-    tree = ast.parse(uncommented(repository.text(EXAMPLE)))
-    tests = {node.name for node in tree.body if isinstance(node, ast.FunctionDef)}
-    assert len(tests - {"test_refund"}) == 5
+    assert "a.money.refund" in said
+    assert "from money import refund" in repository.text("tests/test_saga_refund.py")
 
 
 @pytest.mark.parametrize("name", ["refund", "money.refund", "money:refund"])
@@ -298,12 +178,6 @@ def test_saga_option_selects_one_function(repository: Repository, name: str) -> 
     assert "buy" not in test
 
 
-def test_saga_option_accepts_a_function_without_visible_writes(repository: Repository) -> None:
-    repository.add({"shop.py": "def order(pay): pay()"}).init("--saga", "order")
-
-    assert 'write("POST /..."),  # TODO: fill in the route' in repository.text("test_saga_order.py")
-
-
 @pytest.mark.parametrize(("name", "meant"), [("money.refnud", "money.refund"), ("refnud", "refund")])
 def test_unknown_saga_is_an_error(repository: Repository, name: str, meant: str) -> None:
     repository.add({"money.py": REFUND}).init("--saga", name, code=3)
@@ -312,80 +186,35 @@ def test_unknown_saga_is_an_error(repository: Repository, name: str, meant: str)
     assert set(repository.all()) == {"money.py"}
 
 
-def test_only_repositories_with_tests_get_the_scan_hint(repository: Repository) -> None:
-    repository.init()
-    assert "--saga-scan" not in repository.init()
-
-    said = repository.add({"tests/test_shop.py": ""}).init()
-
-    assert "List tests that make several external writes: pytest --saga-scan" in said
-    assert "Explore one: sagaproof init --from-test NODEID" in said
-
-
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "latin-1"])
 def test_source_encodings_are_respected(repository: Repository, encoding: str) -> None:
     cookie = "# coding: latin-1" if encoding == "latin-1" else "#"
     source = cookie + textwrap.dedent(REFUND).replace("def refund", "def rückgabe")
 
-    said = repository.add({"money.py": source.encode(encoding)}).init()
+    said = repository.add({"money.py": source.encode(encoding)}).init("--saga", "rückgabe")
 
     assert "money.rückgabe" in said
-    assert "from money import rückgabe" in repository.text(EXAMPLE)
+    assert "from money import rückgabe" in repository.text("test_saga_rückgabe.py")
 
 
 @pytest.mark.parametrize(
-    ("name", "content", "reason"),
-    [
-        ("old.py", b"print 'hello'", "cannot be read as Python"),
-        ("wide.py", "x = 1".encode("utf-16"), "cannot be read as Python"),
-        ("bytes.py", b"x = '\xff'", "cannot be read as Python"),
-        ("deep.py", b"x = " + b"1 + " * 100_000 + b"1", "cannot be read as Python"),
-        ("huge.py", b"x = 1\n" * 200_000, "is larger than 1 MB"),
-        ("my\nscript.py", b"", "is not an importable name"),
-        ("class.py", b"", "is not an importable name"),
-    ],
-    ids=["syntax", "utf-16", "bytes", "deep", "huge", "newline", "keyword"],
+    "content",
+    [b"print 'hello'", "x = 1".encode("utf-16"), b"x = '\xff'", b"x = " + b"1 + " * 100_000 + b"1"],
+    ids=["syntax", "utf-16", "bytes", "deep"],
 )
-def test_unusable_file_is_reported(repository: Repository, name: str, content: bytes, reason: str) -> None:
-    said = repository.add({"money.py": REFUND, name: content}).init()
+def test_unreadable_file_is_named_if_the_saga_is_not_found(repository: Repository, content: bytes) -> None:
+    repository.add({"money.py": REFUND, "old.py": content})
 
-    assert f"{name!r} {reason}: skipped" in said
-    assert "money.refund" in said
-
-
-@pytest.mark.parametrize(
-    "source",
-    [
-        "def a(): b()\ndef b(): a()",
-        "A = B\nB = A\ndef f(http): http.post(A)",
-        "def f(): return " + "x + " * 1500 + "x",
-        "".join(f"def f{n}(): f{n + 1}()\n" for n in range(1500)),
-        "A0 = '/'\n" + "".join(f"A{n + 1} = A{n} + A{n}\n" for n in range(60)) + "def f(h): h.post(A60)",
-        "from .... import x\npattern = '\\d'",
-    ],
-    ids=["recursion", "circular constants", "long expression", "long call chain", "doubling", "warning"],
-)
-def test_unusual_code_does_not_stop_the_search(repository: Repository, source: str) -> None:
-    assert "money.refund" in repository.add({"money.py": REFUND, "odd.py": source}).init()
+    assert "money.refund" in repository.init("--saga", "refund")
+    repository.init("--saga", "order", code=3)
+    assert "old.py" in repository.errors
 
 
-def test_text_from_the_project_stays_text(repository: Repository) -> None:
-    path = '/a"\'\\\n\r\0\ud800\u2028"""/{x}'
-    source = f"""
-        import httpx
-        def explore():
-            httpx.post({"https://user:hunter2@1.shop.test" + path + "?token=hunter2"!r})
-            httpx.post("https://1.shop.test/b")
-    """
-    repository.add({"shop.py": source}).init()
+@pytest.mark.parametrize("name", ["my\nscript.py", "class.py", "a-b/money.py"])
+def test_file_that_cannot_be_imported_is_not_searched(repository: Repository, name: str) -> None:
+    repository.add({name: REFUND}).init("--saga", "refund", code=3)
 
-    test = repository.text(EXAMPLE)
-    statements = [getattr(node, "name", "") for node in ast.parse(test).body]
-    assert statements[-1] == "test_refund"
-    skeleton = ast.parse(uncommented(test))
-    assert f"POST {path}" in {node.value for node in ast.walk(skeleton) if isinstance(node, ast.Constant)}
-    assert "import explore as explore_2" in test
-    assert "hunter2" not in test
+    assert set(repository.all()) == {name}
 
 
 def test_second_call_changes_nothing(repository: Repository) -> None:
@@ -412,7 +241,7 @@ def test_force_replaces_the_test_but_not_the_settings(repository: Repository) ->
 
 def test_existing_settings_and_comments_stay(repository: Repository) -> None:
     toml = "[tool.pytest.ini_options] # ours\naddopts = []\n\n[tool.ruff]\nline-length = 99\n"
-    repository.add({"src/refund.py": REFUND, "pyproject.toml": toml}).init()
+    repository.add({"src/refund.py": REFUND, "pyproject.toml": toml}).init("--saga", "refund")
 
     text = repository.text("pyproject.toml")
     assert set(toml.splitlines()) <= set(text.splitlines())
@@ -433,7 +262,7 @@ def test_existing_settings_and_comments_stay(repository: Repository) -> None:
 def test_pythonpath_goes_into_the_file_that_pytest_reads(
     repository: Repository, name: str, before: bytes, after: bytes
 ) -> None:
-    repository.add({"src/refund.py": REFUND, name: before}).init()
+    repository.add({"src/refund.py": REFUND, name: before}).init("--saga", "refund")
 
     assert repository.all()[name] == after
     assert "pythonpath" not in repository.text("pyproject.toml")
@@ -467,7 +296,7 @@ def test_settings_that_cannot_be_read_are_an_error_and_nothing_is_written(
 ) -> None:
     before = repository.add(files).all()
 
-    repository.init(code=3)
+    repository.init("--saga", "refund", code=3)
 
     assert says in repository.errors
     assert repository.all() == before

@@ -107,7 +107,7 @@ def test_stopping_at_a_failed_invariant_is_said():
     machine = machine_of(STORY, Careful, never_holds=never_holds)
     with pytest.raises(ValueError):  # noqa: PT011
         machine.run(settings(max_examples=20, database=None))
-    assert any("stopped early, at level basic" in note for note in RESULTS.pop().session.notes)
+    assert any("stopped early, at level basic" in notice.text for notice in RESULTS.pop().session.notices)
 
 
 def test_a_baseline_is_written_at_the_level_of_the_machine():

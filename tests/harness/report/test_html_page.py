@@ -20,6 +20,7 @@ from sagaproof._report.build.cells import GLYPHS, CellState
 from sagaproof._report.build.scenario import build
 from sagaproof._report.html.grid import MEANINGS, state_label
 from sagaproof._report.html.page import CheckView, as_html, check_table
+from sagaproof._report.html.problem import short_places
 from sagaproof._report.schema import CheckPart, Report, SettingsPart, WarningPart
 from sagaproof._report.timeline.faults import meaning_of
 from sagaproof._search.campaign import Campaign
@@ -289,3 +290,15 @@ def test_an_early_retry_is_shown_without_the_wanted_effects_as_leftovers(explore
     assert problem.example.says in read.text
     classes = {word for name, value in read.attributes if name == "class" for word in (value or "").split()}
     assert not classes & {"leftover", "wrong"}
+
+
+def test_a_short_path_keeps_only_the_directories_that_tell_files_apart():
+    places = ["src/a/pay.py:1", "src/a/pay.py:2", "src/a/views.py:3", "src/b/views.py:4", "views.py:5"]
+    short = short_places(places)
+    assert [short[place] for place in places] == [
+        "pay.py:1",
+        "pay.py:2",
+        "a/views.py:3",
+        "b/views.py:4",
+        "views.py:5",
+    ]

@@ -65,7 +65,7 @@ def test_an_audit_that_disagrees_is_in_the_line(scenario: ScenarioPart) -> None:
 def test_each_problem_has_a_card_and_the_findings_follow_on_request(scenario: ScenarioPart) -> None:
     replays = [line for line in problems_text(scenario) if line.startswith("   replay")]
     assert replays == [f"   replay  {problem.example.replay}" for problem in scenario.problems]
-    everything = problems_text(scenario, in_full=True)
+    everything = problems_text(scenario, verbosity=2)
     for finding in scenario.findings:
         assert any(finding.plan in line for line in everything)
     assert not problems_text(scenario.model_copy(update={"findings": (), "problems": ()}))

@@ -17,7 +17,8 @@ from sagaproof._model.script import OPAQUE
 from sagaproof._report.formatting import PathShortener
 from sagaproof._report.html.page import as_html
 from sagaproof._report.schema import FindingPart, ReplayPart, Report, Step
-from sagaproof._report.text.card import card, replay_lines
+from sagaproof._report.text.card import card
+from sagaproof._report.text.trace import replay_lines
 from sagaproof._report.timeline.faults import fault_parts
 from sagaproof._report.timeline.rows import timeline
 from sagaproof._run.runner import Runner

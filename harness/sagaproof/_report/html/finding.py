@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from sagaproof._report.findings import Group, group_by_run, is_new
 from sagaproof._report.html.state import Leftover, StateRow, leftovers, state_rows
 from sagaproof._report.schema import FindingPart, ScenarioPart, Step, ToldPart
-from sagaproof._report.text.card import excerpt
+from sagaproof._report.text.trace import excerpt
 
 _WORDS: Final = re.compile(r"\s+|\w+|[^\w\s]")
 _SYSTEM_KINDS: Final = {"call", "landed", "noted", "event"}

@@ -18,10 +18,11 @@ from sagaproof._report.formatting import group_by_message, plural
 from sagaproof._report.html.finding import CardView, anchors, cards, outcome_text
 from sagaproof._report.html.grid import MEANINGS, grid_view, state_label
 from sagaproof._report.html.overview import overview, verdict
-from sagaproof._report.html.problem import ProblemView, by_harm, problem_views
+from sagaproof._report.html.problem import ProblemView, by_harm, problem_views, short_places
 from sagaproof._report.html.state import value_text
 from sagaproof._report.schema import CheckPart, CodePart, FindingPart, Report, ScenarioPart, UndoCodePart
 from sagaproof._report.text.lines import gaps_text, headline, level_line, tally_line
+from sagaproof._report.text.messages import notice_messages
 from sagaproof._report.text.undo_coverage import code_lines, ranges
 from sagaproof._report.timeline.faults import meaning_of
 
@@ -51,6 +52,7 @@ def as_html(report: Report) -> str:
         views=views,
         sums=overview(report),
         problems=problems,
+        short_places=short_places(place for problem in problems for place in problem.sources),
         causes=causes,
         facets=facets,
         filters=_filters(facets.values()),
@@ -97,6 +99,7 @@ def _scenario_view(
         "verdict": verdict(scenario),
         "headline": headline(scenario),
         "tally_line": tally_line(scenario) + gaps_text(scenario),
+        "messages": notice_messages(scenario, verbose=True),
         "code": code_view(scenario.code),
         "checked": check_table(scenario.checks),
         "problems": problem_views(scenario, runs, anchor),

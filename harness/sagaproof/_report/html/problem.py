@@ -50,6 +50,19 @@ def problem_views(scenario: ScenarioPart, cards: Sequence[CardView], anchor: str
     return views
 
 
+def short_places(places: Iterable[str]) -> dict[str, str]:
+    """Map each `path:line` to its file name and line, with as many directories as tell the files apart."""
+    paths = {place: place.rpartition(":")[0].split("/") for place in places}
+    short = {}
+    for place, path in paths.items():
+        others = [other for other in paths.values() if other != path]
+        length = 1
+        while any(other[-length:] == path[-length:] for other in others):
+            length += 1
+        short[place] = "/".join(place.split("/")[-length:])
+    return short
+
+
 def classification(problem: ProblemPart, scenario: ScenarioPart) -> str:
     """Return "new" if a problem fails its scenario, "known" if the baseline accepts it, else "expected"."""
     if problem in new_problems(scenario):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, TypeAlias
 
-from sagaproof._model.notice import Notice, incomplete, note, skipped_plans
+from sagaproof._model.notice import Notice, detail, incomplete, skipped_plans
 from sagaproof._model.plan import Plan
 from sagaproof._report.schema import ScenarioPart, ShardPart, SometimesPart
 from sagaproof._search.campaign import SometimesCount
@@ -35,7 +35,7 @@ def overlay_notices(leader: ScenarioPart, parts: Sequence[ScenarioPart]) -> Iter
             elif notice.kind == "unchecked":
                 yield notice._replace(fails=False)
             elif not notice.fails:
-                yield note(notice.text)
+                yield detail(notice.text) if notice.is_gap else notice
 
 
 def _notices_of(part: ScenarioPart) -> list[Notice]:

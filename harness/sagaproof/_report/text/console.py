@@ -15,7 +15,6 @@ from sagaproof._printable import printable
 from sagaproof._report.formatting import group_by_message
 from sagaproof._report.problems import problems_of
 from sagaproof._report.schema import Report, ScenarioPart
-from sagaproof._report.text.card import replay_lines
 from sagaproof._report.text.lines import (
     gaps_text,
     headline,
@@ -23,8 +22,9 @@ from sagaproof._report.text.lines import (
     problems_text,
     sometimes_lines,
     tally_line,
-    warning_lines,
 )
+from sagaproof._report.text.messages import effect_warnings, gap_names, notice_messages
+from sagaproof._report.text.trace import replay_lines
 from sagaproof._report.text.undo_coverage import code_lines
 
 _COLOURS: Final = {
@@ -54,42 +54,67 @@ def _in_red(line: str, *, from_: str) -> Text:
     return text
 
 
-def print_summary(report: Report, console: Console) -> None:
-    """Print the table of scenarios, followed by errors, gates, conflicts and notes."""
+def print_summary(report: Report, console: Console, *, verbose: bool = False) -> None:
+    """Print the table of scenarios, followed by errors, gates, conflicts, gaps and warnings."""
+    columns = ["scenario", "status", "problems", "expected", "runs"]
+    if verbose:
+        columns = ["scenario", "status", "problems", "findings", "expected", "tally"]
+    elif any(map(gap_names, report.scenarios)):
+        columns.append("gaps")
     table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="bold")
-    table.add_column("scenario", overflow="fold")
-    table.add_column("status", no_wrap=True)
-    table.add_column("problems", justify="right", no_wrap=True)
-    table.add_column("findings", justify="right", no_wrap=True)
-    table.add_column("expected", no_wrap=True)
-    table.add_column("tally", overflow="fold")
+    for name in columns:
+        if name in {"scenario", "tally", "gaps"}:
+            table.add_column(name, overflow="fold")
+        else:
+            table.add_column(
+                name, no_wrap=True, justify="left" if name in {"status", "expected"} else "right"
+            )
     for scenario in report.scenarios:
-        is_open = scenario.expected_met is None or scenario.status == "empty"
-        met = "-" if is_open else "met" if scenario.expected_met else "NOT MET"
-        table.add_row(
-            Text(scenario.name),
-            Text(scenario.status, style=_COLOURS[scenario.status] if is_open else ""),
-            str(len(problems_of(scenario))),
-            str(len(scenario.findings)),
-            Text(met, style={"met": "green", "NOT MET": "bold red"}.get(met, "")),
-            _in_red(tally_line(scenario) + gaps_text(scenario), from_=", audit: "),
-        )
+        cells = _cells(scenario)
+        table.add_row(*(cells[name] for name in columns))
     if report.scenarios:
         console.print(table)
-    for line in _closing_lines(report):
+    for line in _closing_lines(report, verbose=verbose):
         console.print(Text(line), soft_wrap=True)
 
 
-def print_scenario(scenario: ScenarioPart, console: Console, *, in_full: bool = False) -> None:
-    """Print a scenario's headline, problems and tally, and with `in_full` all its findings."""
-    console.print(Text.assemble((scenario.name, "bold"), " - ", headline(scenario)), soft_wrap=True)
-    lines = problems_text(scenario, width=console.width, in_full=in_full)
+def _cells(scenario: ScenarioPart) -> dict[str, Text]:
+    # If a scenario has expected findings, the colour says whether they were met instead of its status.
+    status = Text("problems" if scenario.status == "findings" else scenario.status)
+    if scenario.expected_met is None or scenario.status == "empty":
+        status.stylize(_COLOURS[scenario.status])
+        expected = Text("-")
+    elif scenario.expected_met:
+        expected = Text("met", style="green")
+    else:
+        expected = Text("NOT MET", style="bold red")
+    return {
+        "scenario": Text(scenario.name),
+        "status": status,
+        "problems": Text(str(len(problems_of(scenario)))),
+        "findings": Text(str(len(scenario.findings))),
+        "expected": expected,
+        "runs": Text(str(scenario.runs)),
+        "gaps": Text(", ".join(gap_names(scenario))),
+        "tally": _in_red(tally_line(scenario) + gaps_text(scenario), from_=", audit: "),
+    }
+
+
+def print_scenario(scenario: ScenarioPart, console: Console, *, verbosity: int = 0) -> None:
+    """Print a scenario's headline and problems. `verbosity` 1 adds the tally, and 2 all findings."""
+    title = headline(scenario, verbose=verbosity > 0)
+    console.print(Text.assemble((scenario.name, "bold"), " - ", title), soft_wrap=True)
+    lines = problems_text(scenario, width=console.width, verbosity=verbosity)
     if scenario.replayed is not None and not scenario.findings:
         lines += replay_lines(scenario.replayed, width=console.width)
-    footer = [*(row.text for row in scenario.tally), *sometimes_lines(scenario), *code_lines([scenario.code])]
-    everywhere = (left for left in scenario.excluded if left.operation == "*")
-    footer += [f"excluded everywhere: {left.fault} ({left.reason})" for left in everywhere]
-    for line in (*lines, "", *(f" {line}" for line in footer)):
+    footer = code_lines([scenario.code])
+    if verbosity:
+        footer = [*(row.text for row in scenario.tally), *sometimes_lines(scenario), *footer]
+        everywhere = (left for left in scenario.excluded if left.operation == "*")
+        footer += [f"excluded everywhere: {left.fault} ({left.reason})" for left in everywhere]
+    if footer:
+        lines += ["", *(f" {line}" for line in footer)]
+    for line in lines:
         console.print(Text(line), soft_wrap=True)
 
 
@@ -104,14 +129,14 @@ def as_text(report: Report, *, width: int = 100) -> str:
         highlight=False,
     )
     for scenario in report.scenarios:
-        print_scenario(scenario, console, in_full=True)
+        print_scenario(scenario, console, verbosity=2)
         console.print()
-    print_summary(report, console)
+    print_summary(report, console, verbose=True)
     assert isinstance(console.file, StringIO)
     return "\n".join(line.rstrip() for line in console.file.getvalue().splitlines()) + "\n"
 
 
-def _closing_lines(report: Report) -> Iterator[str]:
+def _closing_lines(report: Report, *, verbose: bool) -> Iterator[str]:
     yield from (f"error: {problem}" for problem in report.problems)
     for gate in report.gates:
         yield f"{'gate' if gate.passed else 'gate not passed'}: {gate.text}"
@@ -119,15 +144,14 @@ def _closing_lines(report: Report) -> Iterator[str]:
     for scenario in report.scenarios:
         for word, texts in (
             ("harness error", scenario.errors),
-            ("incomplete", scenario.incomplete),
+            ("gap", scenario.incomplete),
             ("expected but not found", scenario.missing),
             ("found but not expected", scenario.surplus),
         ):
             yield from (f"{scenario.name}: {word}: {text}" for text in texts)
-    notes = group_by_message(
-        (scenario.name, note) for scenario in report.scenarios for note in scenario.notes
-    )
-    yield from (f"{names}: note: {note}" for names, note in notes)
-    for lines_of in (warning_lines, lambda scenario: filter(None, [level_line(scenario)])):
-        lines = group_by_message((one.name, line) for one in report.scenarios for line in lines_of(one))
-        yield from (f"{names}: {line}" for names, line in lines)
+    messages = []
+    for scenario in report.scenarios:
+        own = [*notice_messages(scenario, verbose=verbose), *effect_warnings(scenario)]
+        messages += [(scenario.name, str(message)) for message in own]
+    messages += [(scenario.name, level_line(scenario)) for scenario in report.scenarios]
+    yield from (f"{names}: {line}" for names, line in group_by_message(messages) if line)

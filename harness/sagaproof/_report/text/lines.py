@@ -9,19 +9,24 @@ from sagaproof._report.findings import group_by_run
 from sagaproof._report.formatting import plural
 from sagaproof._report.problems import problems_of
 from sagaproof._report.schema import ProblemPart, ScenarioPart
-from sagaproof._report.text.card import brief_card, card, is_of_agent, problem_card
+from sagaproof._report.text.card import card, details_hint, problem_card
+from sagaproof._report.text.messages import gap_names
 from sagaproof._search.levels import next_level
 
 
-def headline(scenario: ScenarioPart) -> str:
-    """Return a line like `1 problem from 2 findings in 281 runs`, followed by the tally and the gaps."""
+def headline(scenario: ScenarioPart, *, verbose: bool = True) -> str:
+    """Return a line like `1 problem in 281 runs`, with the gaps. `verbose` adds findings and the tally."""
     if scenario.status == "empty":
         return f"nothing to run: {tally_line(scenario)}"
-    found, effort = count_text(scenario), effort_text([scenario])
+    found, effort = count_text(scenario, verbose=verbose), effort_text([scenario])
     result = f"{'incomplete: ' if scenario.status == 'incomplete' else ''}{found} in {effort}"
     if scenario.status == "error":
         result = f"harness error after {effort}" + (f", with {found}" if scenario.findings else "")
-    return f"{result} ({tally_line(scenario)}){gaps_text(scenario)}"
+    if verbose:
+        result += f" ({tally_line(scenario)})"
+    elif scenario.shard is not None:
+        result += f" ({_shard_prefix(scenario).removesuffix(', ')})"
+    return result + gaps_text(scenario)
 
 
 def effort_text(scenarios: Sequence[ScenarioPart]) -> str:
@@ -32,19 +37,20 @@ def effort_text(scenarios: Sequence[ScenarioPart]) -> str:
     return " and ".join([*parts, *([plural(sum(examples), "generated example")] if examples else [])])
 
 
-def count_text(scenario: ScenarioPart) -> str:
-    """Return a phrase like `2 problems (1 known) from 9 findings`."""
+def count_text(scenario: ScenarioPart, *, verbose: bool = True) -> str:
+    """Return a phrase like `2 problems (1 known)`, to which `verbose` adds `from 9 findings`."""
     problems = problems_of(scenario)
     if not problems:
         return "no problems"
     known = sum(problem.known is not None for problem in problems)
     count = plural(len(problems), "problem") + (f" ({known} known)" if known else "")
-    return f"{count} from {plural(len(scenario.findings), 'finding')}"
+    return f"{count} from {plural(len(scenario.findings), 'finding')}" if verbose else count
 
 
 def gaps_text(scenario: ScenarioPart) -> str:
     """Return a suffix like `; gaps: database writes`, or "" if nothing went unchecked."""
-    return f"; gaps: {', '.join(scenario.unchecked)}" if scenario.unchecked else ""
+    names = gap_names(scenario)
+    return f"; gaps: {', '.join(names)}" if names else ""
 
 
 def level_line(scenario: ScenarioPart) -> str:
@@ -54,11 +60,6 @@ def level_line(scenario: ScenarioPart) -> str:
         return ""
     flag = "--saga-level=" if "::" in scenario.name else "--level "
     return f"passed at level {scenario.level}. Level {above.name} adds {above.adds}: {flag}{above.name}"
-
-
-def warning_lines(scenario: ScenarioPart) -> list[str]:
-    """Return a line for each warning, with the plan that shows it."""
-    return [f"warning: {one.text} ({one.plan or 'no fault'})" for one in scenario.warnings]
 
 
 def tally_line(scenario: ScenarioPart) -> str:
@@ -116,7 +117,7 @@ def sometimes_lines(scenario: ScenarioPart) -> list[str]:
 
 def accepted_lines(scenario: ScenarioPart) -> list[str]:
     """Return a line for each problem that the test accepts with `accept`."""
-    return [f"accepted: {_with_reason(problem)}" for problem in _accepted_by_test(scenario)]
+    return [f"problem, accepted: {_with_reason(problem)}" for problem in _accepted_by_test(scenario)]
 
 
 def _accepted_by_test(scenario: ScenarioPart) -> list[ProblemPart]:
@@ -128,32 +129,27 @@ def _with_reason(problem: ProblemPart) -> str:
     return f"{problem.title} [{problem.id}]  ({problem.known})"
 
 
-def problems_text(
-    scenario: ScenarioPart, *, width: int = 100, in_full: bool = False, brief: bool = False
-) -> list[str]:
+def problems_text(scenario: ScenarioPart, *, width: int = 100, verbosity: int = 1) -> list[str]:
     """Render each problem as a card, or as a line if it is accepted.
 
-    `in_full` adds all findings. `brief` shortens the cards of an agent, and says how pytest shows the rest.
+    `verbosity` counts -v: the cards are short at 0 and whole at 1, and 2 adds all findings.
     """
     problems = problems_of(scenario)
     new = [problem for problem in problems if problem.known is None]
-    is_shortened = brief and bool(new) and all(map(is_of_agent, new))
-    render = brief_card if is_shortened else problem_card
     lines: list[str] = []
     for problem in new:
-        lines += ["", *render(problem, width=width)]
+        lines += ["", *problem_card(problem, width=width, verbose=verbosity > 0)]
     by_test = _accepted_by_test(scenario)
     by_baseline = [problem for problem in problems if problem.known is not None and problem not in by_test]
     for source, known in (("the test", by_test), ("the baseline", by_baseline)):
         if known:
             lines += ["", f" accepted by {source}:", *(f"   {_with_reason(problem)}" for problem in known)]
-    if lines and any(row.after_failure for row in scenario.tally):
+    if lines and verbosity > 0 and any(row.after_failure for row in scenario.tally):
         lines += ["", " A failing plan gets no second fault, so a fix may reveal another problem."]
-    if is_shortened:
-        tests = "" if scenario.examples is None else " --saga-keep=FILE writes a regression test for each."
-        lines += ["", f" -v shows the problems in full.{tests}"]
+    if new and verbosity < 1:
+        lines += ["", f" {details_hint(new)}"]
     groups = group_by_run(finding for finding in scenario.findings if finding.known is None)
-    if in_full and groups:
+    if verbosity > 1 and groups:
         lines += ["", " all findings:"]
         for group in groups:
             lines += ["", *card(group.lead, group.also, width=width)]

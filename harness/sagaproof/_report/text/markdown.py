@@ -80,7 +80,7 @@ def _remarks(report: Report) -> Iterator[str]:
     texts += [f"✘ conflict: {conflict.line}" for conflict in report.conflicts]
     for one in report.scenarios:
         words = [*(f"harness error: {error}" for error in one.errors)]
-        words += [*(f"incomplete: {text}" for text in one.incomplete), *unmet_expectations(one)]
+        words += [*(f"gap: {text}" for text in one.incomplete), *unmet_expectations(one)]
         texts += [f"✘ {one.name}: {text}" for text in words]
         texts += [f"{one.name}: warning: {warning.text}" for warning in one.warnings]
     if texts:
