@@ -68,8 +68,8 @@ class Publisher:
 
     def wants_report(self, environment: Mapping[str, str] = os.environ) -> bool:
         """Return whether the complete report is needed at the end."""
-        asked = (self.baseline, *self.files, environment.get(STEP_SUMMARY))
-        return self.gates != Gates() or any(asked)
+        outputs = (self.baseline, *self.files, environment.get(STEP_SUMMARY))
+        return self.gates != Gates() or any(outputs)
 
     def mark_known(self, report: Report) -> Report:
         """Mark the known findings in a report or a part of one, without evaluating gates."""

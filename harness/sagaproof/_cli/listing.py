@@ -171,10 +171,10 @@ def _print_inventory(data: Mapping[str, Any], console: Console) -> None:
 
 def _operation_row(operation: Mapping[str, Any]) -> tuple[str, str]:
     undoes = f"; undoes {', '.join(operation['undoes'])}" if operation["undoes"] else ""
-    told = "; escalates" if operation["escalates"] else ""
+    alert = "; escalates" if operation["escalates"] else ""
     name = operation["operation"].partition(".")[2]
     route = f"  {operation['route']}" if operation["route"] else ""
-    return name, f"{operation['means']}{undoes}{told}{route}"
+    return name, f"{operation['means']}{undoes}{alert}{route}"
 
 
 def _print_table(

@@ -58,7 +58,7 @@ def _size(history: History) -> tuple[int, int, int]:
 
 @dataclass(slots=True)
 class RuleCount:
-    """How often a rule was drawn, and what its calls were told: ok, refused, or nothing certain."""
+    """How often a rule was drawn, and how its calls ended: ok, refused, or nothing certain."""
 
     drawn: int = 0
     ran: int = 0
@@ -111,19 +111,19 @@ class Tables:
         history = trial.history
         self.calls += len(history.calls)
         self.effects += len(history.effects)
-        asked: dict[int, ToolRequested] = {}
+        pending: dict[int, ToolRequested] = {}
         for event in history.events:
             if isinstance(event, ToolRequested):
-                asked[event.step] = event
-            elif isinstance(event, ToolReturned) and event.step in asked:
+                pending[event.step] = event
+            elif isinstance(event, ToolReturned) and event.step in pending:
                 if event.outcome == "ok":
-                    self.tools_ok.add(asked[event.step].tool)
+                    self.tools_ok.add(pending[event.step].tool)
                 elif not trial.plan:
-                    self.tool_errors.setdefault(asked[event.step].tool, _reason(event.text))
-                self._answer(rules_of.get(asked[event.step].call_id, ""), asked[event.step], event)
-                del asked[event.step]
-        if len(asked) == 1 and not trial.plan and history.ending.errors:
-            (request,), error = asked.values(), history.ending.errors[0]
+                    self.tool_errors.setdefault(pending[event.step].tool, _reason(event.text))
+                self._count_result(rules_of.get(pending[event.step].call_id, ""), pending[event.step], event)
+                del pending[event.step]
+        if len(pending) == 1 and not trial.plan and history.ending.errors:
+            (request,), error = pending.values(), history.ending.errors[0]
             self.tool_errors.setdefault(request.tool, _reason(f"{error.type}: {error.text}"))
         self._faults(trial)
         self._effects(history)
@@ -155,18 +155,18 @@ class Tables:
                 self.write_tools[tool].calls += 1
                 self.write_tools[tool].effects += activity.has_effect
 
-    def _answer(self, rule: str, asked: ToolRequested, told: ToolReturned) -> None:
+    def _count_result(self, rule: str, request: ToolRequested, result: ToolReturned) -> None:
         if not rule:
             return
         count = self.rules.setdefault(rule, RuleCount())
-        if told.outcome == "ok":
+        if result.outcome == "ok":
             count.ran += 1
-        elif told.outcome == "failed":
+        elif result.outcome == "failed":
             count.refused += 1
         else:
             count.failed += 1
-        if told.outcome != "ok":
-            self.why_not.setdefault(rule, Counter())[f"{asked.tool}: {_reason(told.text)}"] += 1
+        if result.outcome != "ok":
+            self.why_not.setdefault(rule, Counter())[f"{request.tool}: {_reason(result.text)}"] += 1
 
     def _faults(self, trial: Trial) -> None:
         classes = classes_by_point(trial.history)

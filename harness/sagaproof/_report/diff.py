@@ -284,8 +284,8 @@ def _headline(diff: Diff) -> str:
         (len(diff.fixed_findings), "findings fixed"),
         (len(diff.newly_covered), "cells newly covered"),
     )
-    told = [f"{count} {word}" for count, word in counts if count]
-    return ", ".join(told) if told else "no difference"
+    phrases = [f"{count} {word}" for count, word in counts if count]
+    return ", ".join(phrases) if phrases else "no difference"
 
 
 def _problem_lines(title: str, found: tuple[ProblemChange, ...]) -> Iterator[str]:

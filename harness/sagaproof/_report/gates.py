@@ -84,22 +84,25 @@ def _cells(report: Report) -> Iterator[_Cell]:
 
 
 def _fail_under(cells: Iterable[_Cell], least: float) -> GatePart:
-    asked = [cell for cell in cells if cell.is_coverable]
-    covered = sum(cell.is_covered for cell in asked)
+    coverable = [cell for cell in cells if cell.is_coverable]
+    covered = sum(cell.is_covered for cell in coverable)
     # Not rounded: 94.96 per cent is not 95.
-    passed = bool(asked) and 100 * covered >= least * len(asked)
-    share = f"{int(100 * covered / len(asked) * 10) / 10:.1f} %" if asked else "none"
-    text = f"fail-under: {covered} of {len(asked)} cells are covered ({share}), at least {least:g} % required"
-    return GatePart(gate="fail-under", passed=passed, text=text + _skipped_text(asked if not passed else ()))
+    passed = bool(coverable) and 100 * covered >= least * len(coverable)
+    share = f"{int(100 * covered / len(coverable) * 10) / 10:.1f} %" if coverable else "none"
+    text = f"fail-under: {covered} of {len(coverable)} cells are covered ({share})"
+    text += f", at least {least:g} % required"
+    return GatePart(
+        gate="fail-under", passed=passed, text=text + _skipped_text(coverable if not passed else ())
+    )
 
 
 def _required(name: str, cells: Iterable[_Cell], report: Report) -> GatePart:
     of_it = [cell for cell in cells if cell.belongs_to(_spaced(name))]
-    asked = [cell for cell in of_it if cell.is_coverable]
-    covered = sum(cell.is_covered for cell in asked)
-    passed = bool(covered) and covered == len(asked)
-    text = f"require {name}: {covered} of {len(asked)} cells are covered{_skipped_text(asked)}"
-    if not asked:
+    coverable = [cell for cell in of_it if cell.is_coverable]
+    covered = sum(cell.is_covered for cell in coverable)
+    passed = bool(covered) and covered == len(coverable)
+    text = f"require {name}: {covered} of {len(coverable)} cells are covered{_skipped_text(coverable)}"
+    if not coverable:
         text = f"require {name}: {_why_uncoverable(name, of_it, report)}"
     return GatePart(gate="require", passed=passed, text=text)
 

@@ -72,7 +72,7 @@ def finding_part(
         world_diff=() if history is None else world_rows(history),
         residue=() if history is None else tuple(_residue(e, history, policy) for e in history.residue),
         told=None if history is None else _reported_outcome(history, sites),
-        twin=_twin(finding, sites),
+        twin=_compared_run(finding, sites),
     )
     if sample is None:
         return part
@@ -126,27 +126,27 @@ def _reported_outcome(history: History, sites: PathShortener) -> ToldPart:
     )
 
 
-def _twin(finding: Finding, sites: PathShortener) -> TwinPart | None:
+def _compared_run(finding: Finding, sites: PathShortener) -> TwinPart | None:
     if finding.twin is None:
         return None
     script = None if finding.twin_script is None else finding.twin_script.name
-    twin = TwinPart(plan=str(finding.twin), script=script, step="", here="", there="")
+    compared = TwinPart(plan=str(finding.twin), script=script, step="", here="", there="")
     if finding.history is None or finding.twin_history is None:
-        return twin
+        return compared
     timelines = (timeline(run, sites, fold=False) for run in (finding.history, finding.twin_history))
     for here, there in zip_longest(*timelines):
         if _step_summary(here) != _step_summary(there):
             named = here is None or there is None or here.what != there.what
             ours, theirs = _step_summary(here, named=named), _step_summary(there, named=named)
-            return twin.model_copy(update={"step": (here or there).label, "here": ours, "there": theirs})
-    return twin
+            return compared.model_copy(update={"step": (here or there).label, "here": ours, "there": theirs})
+    return compared
 
 
 def _step_summary(step: Step | None, *, named: bool = True) -> str:
     if step is None:
         return "nothing more"
-    told = f"received {step.told}; {step.happened}" if step.kind == "call" else step.happened
-    return ": ".join(filter(None, (step.what if named or not told else "", told)))
+    result = f"received {step.told}; {step.happened}" if step.kind == "call" else step.happened
+    return ": ".join(filter(None, (step.what if named or not result else "", result)))
 
 
 class _Ends(NamedTuple):

@@ -17,13 +17,13 @@ _SYSTEM_KINDS: Final = {"call", "landed", "noted", "event"}
 _NEVER_OMITTED: Final = {"slept", "ended"}
 
 
-def outcome_text(told: ToldPart) -> str:
+def outcome_text(outcome: ToldPart) -> str:
     """Describe how the saga ended and what it reported."""
-    where = f" at {told.where}" if told.where else ""
-    if told.claim and told.how == "returned":
-        return "reported " + ("a failure" if told.claim == "raised" else f"'{told.claim}'") + where
-    error = f" {told.errors[0].type}: {told.errors[0].text}" if told.errors else ""
-    return f"{told.how}{error}{where}"
+    where = f" at {outcome.where}" if outcome.where else ""
+    if outcome.claim and outcome.how == "returned":
+        return "reported " + ("a failure" if outcome.claim == "raised" else f"'{outcome.claim}'") + where
+    error = f" {outcome.errors[0].type}: {outcome.errors[0].text}" if outcome.errors else ""
+    return f"{outcome.how}{error}{where}"
 
 
 class Marked(NamedTuple):

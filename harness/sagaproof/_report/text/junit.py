@@ -86,8 +86,8 @@ def _check(check: CheckPart, scenario: ScenarioPart) -> ET.Element:
         )
         failure.text = _xml_safe("\n".join(_cards(failing)))
     elif found:
-        told = (f"accepted: {one.says} ({one.known or 'expected'})" for one in found)
-        ET.SubElement(case, "system-out").text = _xml_safe("\n".join(told))
+        accepted = (f"accepted: {one.says} ({one.known or 'expected'})" for one in found)
+        ET.SubElement(case, "system-out").text = _xml_safe("\n".join(accepted))
     return case
 
 

@@ -36,7 +36,7 @@ _HEADINGS: Final = {"asked", "gave_up", "restarted", "ended"}
 
 class _Columns(NamedTuple):
     what: int
-    told: int
+    response: int
     width: int
 
 
@@ -158,10 +158,10 @@ def _lines(blocks: Sequence[Block], words: dict[int, str], width: int) -> list[s
     sagas = max((step.saga for block in blocks for step in block.steps), default=0)
     width -= len(_gutter(0, sagas))
     made = [step for block in blocks for step in block.steps if step.kind == "call"]
-    told = min(max((len(step.told) for step in made), default=0), _RESPONSE_MAX)
+    response = min(max((len(step.told) for step in made), default=0), _RESPONSE_MAX)
     remark = min(max((len(step.remark) for step in made), default=0), _REMARK_MAX)
-    what = min(max((len(step.what) for step in made), default=0), max(12, width - told - remark - 9))
-    columns = _Columns(what, told, width)
+    what = min(max((len(step.what) for step in made), default=0), max(12, width - response - remark - 9))
+    columns = _Columns(what, response, width)
     lines: list[str] = []
     for block in blocks:
         if block.hidden:
@@ -181,8 +181,8 @@ def _gutter(saga: int, sagas: int) -> str:
 
 
 def _call(step: Step, words: dict[int, str], columns: _Columns) -> list[str]:
-    what, told = shorten(step.what, columns.what), shorten(step.told, columns.told)
-    line = f"{step.number:>4} {what:<{columns.what}}  {told:<{columns.told}}"
+    what, response = shorten(step.what, columns.what), shorten(step.told, columns.response)
+    line = f"{step.number:>4} {what:<{columns.what}}  {response:<{columns.response}}"
     if step.remark:
         line += f"  {shorten(step.remark, _REMARK_MAX)}"
     return _with_fault_labels(shorten(line, columns.width), step, words, columns.width)
@@ -193,8 +193,8 @@ def _event(step: Step, words: dict[int, str], width: int) -> list[str]:
         text = ": ".join(filter(None, (f"{step.what} {step.happened}", step.remark)))
     else:
         text = ": ".join(filter(None, (step.what, step.happened)))
-    told = f" -> {step.told}" if step.told else ""
-    return _with_fault_labels(shorten(f"   {_MARKS[step.kind]} {text}{told}", width), step, words, width)
+    response = f" -> {step.told}" if step.told else ""
+    return _with_fault_labels(shorten(f"   {_MARKS[step.kind]} {text}{response}", width), step, words, width)
 
 
 def _with_fault_labels(line: str, step: Step, words: dict[int, str], width: int) -> list[str]:

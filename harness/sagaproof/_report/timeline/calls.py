@@ -200,19 +200,19 @@ class CallRows:
 
 def _responses(attempts: _Attempts) -> str:
     """Summarize the responses to the attempts: `503 x3, then ok`."""
-    told = attempts.arrivals[-1].told
-    if attempts.call.operation.is_commit and told is not None and not told.ok:
+    response = attempts.arrivals[-1].told
+    if attempts.call.operation.is_commit and response is not None and not response.ok:
         return "error"
     words = (_response(arrival.told) for arrival in attempts.arrivals)
     return ", then ".join(_times(word, len(list(same))) for word, same in groupby(words))
 
 
-def _response(told: Responded | None) -> str:
-    if told is None:
+def _response(response: Responded | None) -> str:
+    if response is None:
         return "no response"
-    if told.learnt == Observed.STATUS:
-        return str(told.status)
-    return _RESPONSES.get(told.learnt, told.learnt)
+    if response.learnt == Observed.STATUS:
+        return str(response.status)
+    return _RESPONSES.get(response.learnt, response.learnt)
 
 
 def _times(word: str, count: int) -> str:

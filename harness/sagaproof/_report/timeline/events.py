@@ -45,38 +45,38 @@ _DAMAGE: Final[dict[str, str]] = {
 
 def agent_rows(events: Iterable[Event]) -> dict[int, Step]:
     """Return a row for each tool call of the agent by position, with the response from the same process."""
-    asked: dict[int, ToolRequested] = {}
-    told: dict[int, ToolReturned] = {}
+    requests: dict[int, ToolRequested] = {}
+    results: dict[int, ToolReturned] = {}
     open_at: dict[int, int] = {}
     for position, event in enumerate(events):
         if isinstance(event, ToolRequested):
-            asked[position] = event
+            requests[position] = event
             open_at[event.step] = position
         elif isinstance(event, ToolReturned) and event.step in open_at:
-            told[open_at.pop(event.step)] = event
+            results[open_at.pop(event.step)] = event
         elif isinstance(event, Restarted):
             open_at.clear()
-    return {position: _agent_row(event, told.get(position)) for position, event in asked.items()}
+    return {position: _agent_row(event, results.get(position)) for position, event in requests.items()}
 
 
-def _agent_row(asked: ToolRequested, answered: ToolReturned | None) -> Step:
-    brief, response = brief_args(asked.args), "no response"
-    if answered is not None:
-        text = shorten(one_line(answered.text), _TEXT_MAX)
-        response = f"{answered.outcome}: {text}" if text else answered.outcome
-    when = ", after the end" if asked.after_end else ""
-    if asked.rerun:
+def _agent_row(request: ToolRequested, result: ToolReturned | None) -> Step:
+    brief, response = brief_args(request.args), "no response"
+    if result is not None:
+        text = shorten(one_line(result.text), _TEXT_MAX)
+        response = f"{result.outcome}: {text}" if text else result.outcome
+    when = ", after the end" if request.after_end else ""
+    if request.rerun:
         when = ", in a new conversation"
     return Step(
         kind="asked",
-        at=round_time(asked.at),
-        what=one_line(f"agent, step {asked.step}{when}: {asked.tool} {brief}"),
-        n=asked.step,
-        args=args_text(asked.args),
+        at=round_time(request.at),
+        what=one_line(f"agent, step {request.step}{when}: {request.tool} {brief}"),
+        n=request.step,
+        args=args_text(request.args),
         brief=brief,
-        key=one_line(asked.call_id) or None,
+        key=one_line(request.call_id) or None,
         told=response,
-        ok=answered is not None and answered.outcome == "ok",
+        ok=result is not None and result.outcome == "ok",
     )
 
 

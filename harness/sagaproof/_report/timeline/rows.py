@@ -85,11 +85,11 @@ class _Timeline:
         events = EventRows(history, self._faults)
         self._end = end_of_saga(history)
         calls = CallRows(history, sites, frozenset(about), self._faults, self._end)
-        asked = agent_rows(history.events)
+        tool_rows = agent_rows(history.events)
         self._rows: dict[type, Callable[[int, Any], Step | None]] = {
             Called: calls.called,
             Landed: calls.landed,
-            ToolRequested: lambda position, _: asked[position],
+            ToolRequested: lambda position, _: tool_rows[position],
             GaveUp: gave_up_row,
             Relayed: events.relayed,
             Sent: events.sent,
