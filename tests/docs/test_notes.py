@@ -20,6 +20,10 @@ from tests.snapshot import FOLDER, require_kept
 
 from sagaproof import Script, ToolCall, explore
 from sagaproof._api.explored_test import exploration_of
+from sagaproof._model.notice import skipped_checks
+from sagaproof._report.build.scenario import build_scenario
+from sagaproof._report.text.messages import notice_messages
+from sagaproof._search.expected_findings import Outcome
 
 PAGE: Final = "docs/reference/errors.md"
 HERE: Final = Path(__file__).parent
@@ -155,7 +159,8 @@ def lines_of(name: str) -> tuple[str, ...]:
     campaign = campaign_of(exploration)
     assert campaign.errors == []
     said = [f"incomplete: {line}" for line in campaign.incomplete]
-    said += [f"note: {line}" for line in (*exploration.notes, *campaign.notes)]
+    campaign.notices += skipped_checks(exploration.skip_checks)
+    said += map(str, notice_messages(build_scenario(Outcome(campaign)), verbose=True))
     return tuple(PLACE.sub("FILE:LINE", line.replace(f"{HERE}/", "")) for line in said)
 
 
@@ -179,7 +184,10 @@ def rows(text: str, heading: str) -> list[re.Pattern[str]]:
     return [re.compile(STANDS_FOR.sub(".+", re.escape(one))) for one in said]
 
 
-@pytest.mark.parametrize(("heading", "begins"), [("Incomplete", "incomplete: "), ("Notes", "note: ")])
+@pytest.mark.parametrize(
+    ("heading", "begins"),
+    [("Incomplete", "incomplete: "), ("Warnings", "warning: "), ("Gaps", "gap: "), ("Notes", "note: ")],
+)
 def test_each_has_a_row(page: Callable[[str], Any], heading: str, begins: str) -> None:
     said = rows(page(PAGE).text, heading)
     kept = [

@@ -224,7 +224,7 @@ def test_a_test_that_passes_only_once_costs_one_line(example):
     once = textwrap.dedent(TEST_DISKS) + "    runs.append(1)\n    assert len(runs) == 1\n\nruns = []\n"
     ran = example({**NEWS, **DISKS, "test_disks": once}).run(*AUDIT).came_to(1, passed=2)
     ran.says("news.py:4", "2 not explored", "2 in tests that could not be explored").does_not_say("Traceback")
-    assert len(re.findall(r"(?m)^test_disks.py::test_provision: ", ran.output)) == 1
+    assert len(re.findall(r"(?m)^gap: test_disks.py::test_provision: ", ran.output)) == 1
 
 
 def test_the_totals_say_why_sites_were_not_explored(example):
@@ -445,5 +445,5 @@ def test_the_scan_names_calls_that_it_did_not_understand(example):
             logger.add_record("kept")
     """
     ran = example({"notes": notes, "test_notes": test}).run("--saga-scan", "-q").came_to(0, passed=1)
-    ran.shows("were not understood, and do not count as writes: .*create_entry")
+    ran.shows("gap: .*create_entry")
     ran.says("No test makes several external writes").does_not_say("add_record")

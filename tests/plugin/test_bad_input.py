@@ -34,17 +34,17 @@ def test_a_body_without_calls_is_incomplete(example: Any) -> None:
 
 
 def test_a_campaign_that_was_cut_off_is_incomplete_and_counts_what_is_left(example: Any) -> None:
-    ran = example({"test_it": explored("return read_only()", runs="5")}).run().came_to(1, failed=1)
+    ran = example({"test_it": explored("return read_only()", runs="5")}).run("-v").came_to(1, failed=1)
 
     assert failure(ran).startswith("incomplete: ")
     ran.says("plans were skipped: the budget was used up", " covered: not complete, at least ", "skipped")
 
 
 def test_findings_are_kept_when_the_budget_is_used_up(example: Any) -> None:
-    ran = example({"test_it": explored("return two_orders()", runs="60")}).run().came_to(1, failed=1)
+    ran = example({"test_it": explored("return two_orders()", runs="60")}).run("-v").came_to(1, failed=1)
 
     assert " findings in 60 runs (not complete, " in failure(ran)
-    ran.says("compensated-is-clean", " incomplete: ")
+    ran.says("compensated-is-clean", " gap: ")
 
 
 def test_a_campaign_without_any_fault_proves_nothing(example: Any) -> None:
@@ -57,7 +57,7 @@ def test_a_campaign_without_any_fault_proves_nothing(example: Any) -> None:
 def test_a_saga_that_hangs_is_a_finding(example: Any) -> None:
     ran = (
         example({"test_it": explored("while True: world.direct.shop.list()", faults="0")})
-        .run()
+        .run("-v")
         .came_to(1, failed=1)
     )
 
@@ -110,7 +110,7 @@ class Fragile:
 
 def test_an_exception_in_a_check_is_a_harness_error_that_keeps_the_findings(example: Any) -> None:
     text = explored("return two_orders()", faults="1", checks="[Fragile()]").replace(HEAD, HEAD + CHECK)
-    ran = example({"test_it": text}).run().came_to(1, failed=1)
+    ran = example({"test_it": text}).run("-v").came_to(1, failed=1)
 
     error = failure(ran)
     assert error.startswith("harness error: check fragile raised an error under plan '")
@@ -122,7 +122,7 @@ def test_an_exception_in_a_check_is_a_harness_error_that_keeps_the_findings(exam
 def test_an_exception_in_applies_is_a_harness_error_too(example: Any) -> None:
     check = CHECK.replace("return True", "raise KeyError('ouch')")
     text = explored("return two_orders()", faults="1", checks="[Fragile()]").replace(HEAD, HEAD + check)
-    ran = example({"test_it": text}).run().came_to(1, failed=1)
+    ran = example({"test_it": text}).run("-v").came_to(1, failed=1)
 
     assert "harness error: check fragile raised" in failure(ran)
     ran.says("check fragile raised in applies(): KeyError: 'ouch'", "compensated-is-clean")
@@ -131,7 +131,7 @@ def test_an_exception_in_applies_is_a_harness_error_too(example: Any) -> None:
 def test_a_check_that_answers_with_a_bool_is_a_harness_error_that_keeps_the_findings(example: Any) -> None:
     check = CHECK.replace("return HELD", "return True")
     text = explored("return two_orders()", faults="1", checks="[Fragile()]").replace(HEAD, HEAD + check)
-    ran = example({"test_it": text}).run().came_to(1, failed=1)
+    ran = example({"test_it": text}).run("-v").came_to(1, failed=1)
 
     assert failure(ran).startswith("harness error: check fragile raised an error under plan '")
     ran.says("TypeError: it returned True; return HELD, NOT_REACHED or violated(...)", "compensated-is-clean")
@@ -254,7 +254,7 @@ def words(said):
     return "completed"
 """
     )
-    ran = example({"test_it": claims("words").replace(HEAD, head)}).run().came_to(1, failed=1)
+    ran = example({"test_it": claims("words").replace(HEAD, head)}).run("-v").came_to(1, failed=1)
 
     ran.says("user-assertion", "it was bad")
     assert "no-silent-residue" not in ran.result.stdout.str(), "that is about errors of the saga"

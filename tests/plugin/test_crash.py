@@ -60,7 +60,7 @@ def test_one_that_goes_on_under_another_key_does_it_twice(example: Any) -> None:
     ran = example({"test_it": FORGETFUL}).run()
 
     ran.came_to(1, failed=1).says(
-        "   checks  applied-once",
+        "[duplicate-write]",
         "   result  shop.place or_1 (300) was applied twice, also as or_2",
         "   replay  pytest 'test_it.py::test_order' --saga-plan=notes.add.2=crash-before",
     )

@@ -84,9 +84,7 @@ def project(example):
 
 
 def only_the_buggy_form_fails(ran):
-    ran.came_to(1, failed=1, passed=1).shows(
-        r"FAILED test_it.py::\S*buggy\S* - \d problems? from \d findings"
-    )
+    ran.came_to(1, failed=1, passed=1).shows(r"FAILED test_it.py::\S*buggy\S* - \d problems? in \d+ runs")
     return ran.says("rejected-pivot-unwinds", "--saga-plan=shop.post_parcels.1=422")
 
 
@@ -429,7 +427,7 @@ def test_a_status_that_was_sent_counts_although_a_background_task_fails(project)
         @explore(saga=checkout, **FEW)
         def test_checkout(mocked):
             assert TestClient(app).post("/checkout").status_code == 200
-    """).run()
+    """).run("-v")
     ran.came_to(1, failed=1).says("completed-is-complete")
 
 
@@ -461,7 +459,7 @@ RETURNS_STATUS = """
 
 def test_returning_means_success_unless_claim_says_otherwise(project):
     ran = project(RETURNS_STATUS.format(claim="")).run().came_to(1, failed=1)
-    ran.says("completed-is-complete", "returned 'failed' instead of 'placed'", "pass claim=")
+    ran.says("[ignored-failure]", "returned 'failed' instead of 'placed'", "pass claim=")
 
 
 def test_claim_may_return_a_bool(project):
@@ -489,7 +487,7 @@ def test_recovery_runs_while_the_fixtures_are_active(project, remembers):
     if remembers:
         ran.came_to(0, passed=1)
     else:
-        ran.came_to(1, failed=1).says("applied-once", "a new process recovers")
+        ran.came_to(1, failed=1).says("[duplicate-write]", "a new process recovers")
 
 
 def test_a_saga_that_never_ends_is_a_finding(project):

@@ -30,7 +30,7 @@ def test_verbose_shows_the_tally_of_each_test(example: Any) -> None:
 
 
 def test_a_finding_is_a_card_with_the_users_line_and_a_replay_line(example: Any) -> None:
-    ran = example({"test_it": TWO_ORDERS}).run()
+    ran = example({"test_it": TWO_ORDERS}).run("-v")
 
     ran.came_to(1, failed=1).says(
         "   checks  compensated-is-clean",
@@ -48,9 +48,7 @@ def test_short_summary_is_the_headline(example: Any) -> None:
 
     line = next(line for line in ran.output.splitlines() if line.startswith("FAILED"))
     assert line.startswith("FAILED test_it.py::test_wrong - ")
-    assert re.search(
-        r"- \d+ problems? from \d+ findings in (\d+) runs \(all \1 plans with up to 1 fault: \1 run\)$", line
-    )
+    assert re.search(r"- \d+ problems? in \d+ runs$", line)
 
 
 def test_tb_line_names_the_test_by_file_and_line(example: Any) -> None:
@@ -164,7 +162,7 @@ def test_an_xfail_mark_takes_the_findings(example: Any) -> None:
 def test_an_assertion_of_the_body_is_a_finding(example: Any) -> None:
     text = HEAD + "@explore(systems=[Shop])\ndef test_it(world):\n    read_only()\n    assert 1 == 2\n"
 
-    example({"test_it": text}).run().came_to(1, failed=1).says("user-assertion", "assert 1 == 2")
+    example({"test_it": text}).run().came_to(1, failed=1).says("[failed-assertion]", "assert 1 == 2")
 
 
 def test_exitfirst_stops_after_a_finding(example: Any) -> None:
@@ -247,7 +245,7 @@ def test_user_checks_and_invariants_are_judged_and_a_check_can_be_skipped(exampl
         def test_it(world):
             return two_orders()
     """
-    ran = example({"test_it": text}).run("--saga-report=out")
+    ran = example({"test_it": text}).run("-v", "--saga-report=out")
 
     ran.came_to(1, failed=1).says("never-two", "two orders were placed", "at_most_one")
     assert '"compensated-is-clean"' not in ran.text("out/report.json")
@@ -267,7 +265,7 @@ def test_a_note_on_several_tests_is_one_of_the_last_lines_with_their_names(examp
         def test_other(world):
             return read_only()
     """
-    ran = example({"test_it": text}).run().came_to(0, passed=2)
+    ran = example({"test_it": text}).run("-v").came_to(0, passed=2)
 
     assert ran.result.stdout.str().count("note: advice: ") == 1
     ran.says("test_it.py::test_one and test_it.py::test_other\n  note: advice: ")
@@ -331,4 +329,4 @@ def test_a_method_of_a_unittest_case_fails_with_its_findings(example: Any) -> No
             def test_it(self):
                 return two_orders()
     """
-    example({"test_it": text}).run().came_to(1, failed=1).says(" findings in ", "compensated-is-clean")
+    example({"test_it": text}).run("-v").came_to(1, failed=1).says(" findings in ", "compensated-is-clean")

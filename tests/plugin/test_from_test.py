@@ -203,7 +203,7 @@ def test_dry_run_write_keep_and_force(example: Any, init: Any) -> None:
 
     assert HOLD in init(project, "test_orders.py", "--dry-run")
     assert set(project.path.iterdir()) == before
-    assert "findings in" in init(project, "test_orders.py")
+    assert re.search(r"explored \d+ problem", init(project, "test_orders.py"))
     assert set(project.path.iterdir()) == {*before, file}
     file.write_text("# mine")
     assert "--force replaces it" in init(project, "test_orders.py")
@@ -250,6 +250,6 @@ def test_libraries(
     output = init(project, "test_it.py", "--dry-run")
 
     # The upload is correct: its only duplicate comes from the default retry of botocore.
-    result = "no problems in" if files is projects.MOTO else r"\d+ problems? from"
+    result = "no problems in" if files is projects.MOTO else r"\d+ problems? in"
     assert re.search(f"explored {result}", output), output
     assert [text for text in expected if text not in output] == [], output

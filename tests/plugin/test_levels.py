@@ -62,7 +62,7 @@ def test_a_pass_names_its_level_and_its_warnings(example, workers):
 
 def test_a_replay_has_the_level_of_the_command_line(example):
     project = example(GOOD)
-    ran = project.run("--saga-level=standard", "--saga-report=out").came_to(failed=1)
+    ran = project.run("-v", "--saga-level=standard", "--saga-report=out").came_to(failed=1)
     ran.does_not_say("passed at level", "incomplete", "budget").says("skipped after a failing plan")
     scenario = scenario_of(ran)
     assert all(row["reachable"] == row["run"] + row["pruned"] + row["skipped"] for row in scenario["tally"])
@@ -145,7 +145,7 @@ TWO_BUGS = """
 def test_an_accepted_problem_does_not_hide_one_that_needs_a_second_fault(example):
     logs = 'import logging; logging.error("left: %s", credit)'
     project = example({"test_order": TWO_BUGS.format(handler=logs)})
-    project.run("--saga-report=out").says("a fix may reveal another problem")
+    project.run("-v", "--saga-report=out").says("a fix may reveal another problem")
     known = project.run("--saga-write-baseline=known.toml").text("known.toml")
     accepted = {"known.toml": known.replace('reason = ""', 'reason = "OPS-7"')}
     example({**accepted, "test_order": TWO_BUGS.format(handler=logs)}).run(

@@ -219,7 +219,7 @@ def test_the_level_selects_faults_and_checks(example, options, configured, argum
 
 def test_a_machine_names_the_lowest_level_that_fails(example):
     ran = desk(example, {}).run("--saga-report=out").came_to(1, failed=1)
-    ran.says("note: the lowest level that fails is basic").shows(r"Agent  \d+ examples .* at level basic")
+    ran.says("warning: the lowest level that fails is basic").shows(r"Agent  \d+ examples .* at level basic")
     assert scenario_of(ran).level == json.loads(ran.text("out/machines.json"))[0]["level"] == "basic"
 
 

@@ -223,10 +223,10 @@ INTERRUPTED = """
 
 @pytest.mark.usefixtures("default_sigint")
 def test_an_interruption_keeps_what_was_found_and_ends_the_session(example: Any) -> None:
-    ran = example({"test_it": INTERRUPTED}).run("--saga-report=out", apart=True)
+    ran = example({"test_it": INTERRUPTED}).run("-v", "--saga-report=out", apart=True)
 
     ran.came_to(2, failed=1)
-    ran.says("compensated-is-clean", " incomplete: interrupted", "interrupted while exploring")
+    ran.says("compensated-is-clean", " gap: interrupted", "interrupted while exploring")
     assert scenarios(ran) == [("test_it.py::test_it", "findings")]
 
 

@@ -148,9 +148,9 @@ def test_an_interruption_keeps_what_was_found_and_runs_no_more(
 
     register(Scenario("a-first", "", ("till",), body=interrupted, settings=ONE), RIGHT)
 
-    assert cli.main(["run"]) == 1
+    assert cli.main(["run", "-v"]) == 1
     out = capsys.readouterr().out
-    assert "a-first: incomplete: interrupted" in out
+    assert "a-first: gap: interrupted" in out
     assert "till-right came after it and did not run" in out
     assert "completed-is-complete" in out or "no-silent-residue" in out
 

@@ -250,7 +250,7 @@ def test_a_pass_shows_its_level_the_next_one_and_its_warnings(report: Report) ->
     text = text_of(scenario.model_copy(update=update))
     assert "passed level basic 1 warning" in text
     assert "--level standard" in text
-    assert f"unknown-outcome {EVIL} again" in text
+    assert f"warning {EVIL} again" in text
 
 
 def test_plans_that_extend_a_failing_plan_are_not_shown_as_a_gap() -> None:

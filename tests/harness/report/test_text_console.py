@@ -10,7 +10,7 @@ from rich.console import Console
 
 from sagaproof._report.build.scenario import build
 from sagaproof._report.html.page import as_html
-from sagaproof._report.schema import Report, ScenarioPart
+from sagaproof._report.schema import NoticePart, Report, ScenarioPart
 from sagaproof._report.text.console import as_text, print_summary
 from sagaproof._report.text.lines import headline, problems_text, tally_line
 from sagaproof._search.campaign import Campaign
@@ -73,7 +73,7 @@ def test_each_problem_has_a_card_and_the_findings_follow_on_request(scenario: Sc
 
 def test_a_pipe_gets_plain_text(scenario: ScenarioPart) -> None:
     stream = io.StringIO()
-    quiet = scenario.model_copy(update={"notes": ()})  # notes are one line each, however long
+    quiet = scenario.model_copy(update={"notices": ()})  # notices are one line each, however long
     print_summary(Report(scenarios=(quiet,)), Console(file=stream, width=80))
     text = stream.getvalue()
     assert "\x1b" not in text
@@ -94,7 +94,7 @@ def test_what_is_missing_is_named(report: Report) -> None:
     )
     text = as_text(Report(scenarios=(scenario,), problems=("part 1 is torn",)))
     assert "error: part 1 is torn" in text
-    assert "credit-then-mail: incomplete: check x was never reached" in text
+    assert "credit-then-mail: gap: check x was never reached" in text
     assert "credit-then-mail: found but not expected: y [z]" in text
     assert "NOT MET" in text
 
@@ -102,22 +102,26 @@ def test_what_is_missing_is_named(report: Report) -> None:
 @pytest.mark.parametrize(
     ("names", "says"),
     [
-        (["a"], "a: note: of each\n"),
-        (["a", "b"], "a and b: note: of each\n"),
-        (["a", "b", "c"], "a, b and c: note: of each\n"),
-        (["a", "b", "c", "d"], "a, b and 2 more: note: of each\n"),
+        (["a"], "a: warning: of each\n"),
+        (["a", "b"], "a and b: warning: of each\n"),
+        (["a", "b", "c"], "a, b and c: warning: of each\n"),
+        (["a", "b", "c", "d"], "a, b and 2 more: warning: of each\n"),
     ],
 )
-def test_a_note_on_several_is_shown_once_with_their_names(
+def test_a_warning_on_several_is_shown_once_with_their_names(
     scenario: ScenarioPart, names: list[str], says: str
 ) -> None:
+    def notices(*texts):
+        return tuple(NoticePart(kind="note", subject="", text=text, fails=False) for text in texts)
+
     scenarios = tuple(
-        scenario.model_copy(update={"name": name, "notes": (f"only of {name}", "of each")}) for name in names
+        scenario.model_copy(update={"name": name, "notices": notices(f"only of {name}", "of each")})
+        for name in names
     )
     text = as_text(Report(scenarios=scenarios))
     assert says in text
     assert text.count("of each") == 1
-    assert all(f"{name}: note: only of {name}\n" in text for name in names)
+    assert all(f"{name}: warning: only of {name}\n" in text for name in names)
 
 
 def test_markup_in_names_is_text(report: Report) -> None:

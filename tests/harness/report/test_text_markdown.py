@@ -88,9 +88,7 @@ def test_gates_and_what_is_missing_stand_above_the_findings(scenario: Make, find
 
     text = as_markdown(Report(scenarios=(one,), gates=(gate,), problems=("torn",)))
 
-    told = [
-        text.index(part) for part in ("✘ fail-under: too few", "torn", "incomplete: interrupted", "said it")
-    ]
+    told = [text.index(part) for part in ("✘ fail-under: too few", "torn", "gap: interrupted", "said it")]
     assert told == sorted(told)
 
 

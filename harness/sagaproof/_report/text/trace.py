@@ -74,7 +74,7 @@ def short_trace_lines(finding: FindingPart, *, width: int, room: int) -> list[st
 
 
 def _by_relevance(steps: Sequence[Step]) -> list[int]:
-    """Return the positions of all rows, starting with those that a reader needs most."""
+    """Return the positions of the rows worth showing, starting with those that a reader needs most."""
     about = [position for position, step in enumerate(steps) if step.about]
     central = [position for position, step in enumerate(steps) if step.about or step.faults]
     undone = {steps[position].undoes for position in central} - {None}
@@ -87,8 +87,8 @@ def _by_relevance(steps: Sequence[Step]) -> list[int]:
         above = [heading for heading in headings if heading < position]
         ranked += [position, *above[-1:]]
     ranked += [position for position, step in enumerate(steps) if _is_notable(step)]
-    # The reaction to a fault is at the end of a run.
-    ranked += reversed(range(len(steps)))
+    # The reaction to a fault is at the end of a run. An agent's other tool calls would only fill the space.
+    ranked += [position for position in reversed(range(len(steps))) if steps[position].kind != "asked"]
     return list(dict.fromkeys(ranked))
 
 
@@ -122,8 +122,8 @@ def excerpt(finding: FindingPart) -> list[Block]:
     blocks: list[Block] = []
     hidden, kept = 0, 0
     for position, step in enumerate(steps):
-        noted = _is_notable(step) or step.number in undone - {None}
-        if position < _KEPT_AT_ENDS or position >= last or (noted and kept < _ROWS_MAX):
+        is_wanted = _is_notable(step) or step.number in undone - {None}
+        if position < _KEPT_AT_ENDS or position >= last or (is_wanted and kept < _ROWS_MAX):
             blocks.append(Block(hidden, (step,)))
             hidden, kept = 0, kept + 1
         else:
