@@ -30,7 +30,7 @@ def write_report(folder: Path) -> Path:
 def main() -> None:
     with tempfile.TemporaryDirectory() as folder, sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
-        page = browser.new_page(viewport={"width": 1100, "height": 800})
+        page = browser.new_page(viewport={"width": 1100, "height": 690})
         page.goto(write_report(Path(folder)).as_uri())
         page.screenshot(path=PICTURE)
         browser.close()

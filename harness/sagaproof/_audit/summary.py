@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from sagaproof._audit.results import Obstacle, Results, TestResult
-from sagaproof._checks.mistakes import harm_order
+from sagaproof._checks.mistakes import impact_order
 from sagaproof._plugin.scan import NOTHING_FOUND, unknown_lines
 from sagaproof._report.formatting import plural, shorten
 from sagaproof._report.schema import ProblemPart
@@ -22,7 +22,7 @@ def ranked_problems(tests: Iterable[TestResult]) -> list[ProblemPart]:
     problems.sort(
         key=lambda problem: (
             bool(problem.guesses),
-            harm_order(problem.id, problem.severity),
+            impact_order(problem.id, problem.severity),
             -len(problem.locations),
             len(problem.example.timeline),
             problem.keep,

@@ -165,7 +165,7 @@ def severity_text(mistake: Mistake) -> str:
     return " or ".join(dict.fromkeys(severity_of(mistake, is_costly=costly) for costly in (True, False)))
 
 
-def harm_order(mistake: str, severity: Severity) -> tuple[bool, int, int, str]:
+def impact_order(mistake: str, severity: Severity) -> tuple[bool, int, int, str]:
     """Return the sort key that puts a broken rollback first, and then the most harmful problem."""
     return (
         mistake not in _OF_THE_ROLLBACK,

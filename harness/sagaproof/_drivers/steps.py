@@ -44,10 +44,10 @@ def _taken_for_synchronous() -> UsageError:
 
 def is_outcome(error: BaseException) -> bool:
     """Return whether an exception is a skip, exit or xfail. A failed assertion is not."""
-    return tells_pytest(error) and type(error).__name__ != "Failed"
+    return is_pytest_outcome(error) and type(error).__name__ != "Failed"
 
 
-def tells_pytest(error: BaseException) -> bool:
+def is_pytest_outcome(error: BaseException) -> bool:
     """Return whether an exception is any pytest outcome. Those of xfail derive from those of fail."""
     pytest = sys.modules.get("pytest")  # if it is not loaded, it has raised nothing
     return pytest is not None and isinstance(

@@ -22,7 +22,7 @@ from sagaproof._intercept.turns import Turns
 from sagaproof._model.fault import REDIRECTS, Observed
 from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._sandbox.greenlet_bridge import bridged, wait
-from sagaproof._wire.arguments import Misfit
+from sagaproof._wire.arguments import InvalidRequest
 from sagaproof._wire.dialect import json_response, outcome_of
 from sagaproof._wire.hosts import Found, Hosts
 from sagaproof._wire.messages import MAIL_SEND, SMTP, Effect, Failure, Request, Response, Target
@@ -241,7 +241,7 @@ class Dispatcher:
             return None if found.system.declares(target.method, found.path) else model
         return model if found is None else None
 
-    def _find(self, target: Target) -> Found | Misfit | None:
+    def _find(self, target: Target) -> Found | InvalidRequest | None:
         return self._find_observed(target) or (None if target.is_mail else self._hosts.find(target))
 
     def _find_observed(self, target: Target) -> Found | None:
@@ -282,7 +282,7 @@ class Dispatcher:
             return self._beside_model(request, model)
         return self._decode_for(found, request)
 
-    def _decode_for(self, found: Found | Misfit | None, request: Request) -> _Call | Request | Result:
+    def _decode_for(self, found: Found | InvalidRequest | None, request: Request) -> _Call | Request | Result:
         if found is None:
             return self._undeclared_write(request, None)
         if isinstance(found, Found) and isinstance(system := found.system, ObservedSystem):
@@ -296,10 +296,10 @@ class Dispatcher:
             if not request.target.is_read and not system.declares(request.target.method, found.path):
                 return self._undeclared_write(request, found)
             request = request._replace(send=partial(forward, request.send))
-        decoded = found if isinstance(found, Misfit) else self._translated(request, found)
+        decoded = found if isinstance(found, InvalidRequest) else self._translated(request, found)
         if not isinstance(decoded, Delivery):
             self._gate().count_unrouted()
-        if isinstance(decoded, Misfit):
+        if isinstance(decoded, InvalidRequest):
             _note(self.unrouted, f"{decoded.status} {request.target.method} {request.url} ({caller_site()})")
             allow = [("allow", decoded.allow)] if decoded.allow else []
             decoded = json_response(decoded.status, decoded.body, allow)
@@ -325,7 +325,7 @@ class Dispatcher:
 
         return request._replace(send=send)
 
-    def _translated(self, request: Request, found: Found) -> Delivery | Misfit | Response:
+    def _translated(self, request: Request, found: Found) -> Delivery | InvalidRequest | Response:
         """Decode a request. The world keeps a usage error, which an SDK may wrap or the saga catch."""
         try:
             return found.dialect.decode(request, found.path)

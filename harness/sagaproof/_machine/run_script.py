@@ -10,7 +10,7 @@ from functools import cache, cached_property
 from itertools import groupby
 from typing import ClassVar, NamedTuple
 
-from sagaproof._checks.mistakes import harm_order
+from sagaproof._checks.mistakes import impact_order
 from sagaproof._checks.protocol import Verdict
 from sagaproof._model.event import AtPoint
 from sagaproof._model.fault import Fault, Observed, applicable
@@ -122,7 +122,7 @@ class Trials:
         problems: dict[Kind, tuple[str, Cause]] = {}
         for slug, cause in sorted(
             zip(verdicts.violations, causes, strict=True),
-            key=lambda pair: harm_order(pair[1].mistake, pair[1].severity(history.operations)),
+            key=lambda pair: impact_order(pair[1].mistake, pair[1].severity(history.operations)),
         ):
             is_known = any(known.covers(cause.mistake, cause.operation) for known in self.settings.accepted)
             if not is_known and cause.mistake not in self.settings.accepted_ids:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from math import inf
 
-from sagaproof._checks.mistakes import SEVERITIES, harm_order, severity_of, title_of
+from sagaproof._checks.mistakes import SEVERITIES, impact_order, severity_of, title_of
 from sagaproof._model.plan import Plan
 from sagaproof._problems.advice import OPERATIONS
 from sagaproof._report.findings import finding_key, is_new
@@ -100,7 +100,7 @@ def _listed(names: Sequence[str]) -> str:
 
 
 def _ranked(problems: Iterable[ProblemPart]) -> tuple[ProblemPart, ...]:
-    return tuple(sorted(problems, key=lambda one: harm_order(one.id, one.severity)))
+    return tuple(sorted(problems, key=lambda one: impact_order(one.id, one.severity)))
 
 
 def overlay_problems(lists: Iterable[Sequence[ProblemPart]]) -> tuple[ProblemPart, ...]:

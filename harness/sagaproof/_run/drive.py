@@ -12,7 +12,7 @@ from typing import Any
 from sagaproof._drivers.frameworks.driver import ModelDriver
 from sagaproof._drivers.protocol import Driver, MessageLost, engine_of
 from sagaproof._drivers.reported_outcome import error_links, read_ending
-from sagaproof._drivers.steps import is_outcome, result_of, tells_pytest
+from sagaproof._drivers.steps import is_outcome, is_pytest_outcome, result_of
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import LOST_MESSAGE, Claim, Ending
 from sagaproof._model.event import Together
@@ -133,7 +133,7 @@ def _members(error: BaseException) -> Iterator[BaseException]:
 
 def _is_assertion_of(driver: Driver, error: BaseException) -> bool:
     """Return whether the test body made the assertion. One inside the saga is an error of the saga."""
-    if tells_pytest(error):
+    if is_pytest_outcome(error):
         return True
     body = getattr(driver, "body", None)
     code = getattr(inspect.unwrap(body), "__code__", None) if body is not None else None

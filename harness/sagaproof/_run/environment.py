@@ -383,7 +383,8 @@ class Environment:
             where = f" at {site}" if site else ""
             self.note(
                 f"the saga sends mail{where}, which gets no faults and is not checked. Declare it with "
-                'observed("smtp", writes=[write("send", effect="irreversible")])'
+                'observed("smtp", writes=[write("send", effect="irreversible")])',
+                "undeclared mail",
             )
 
     # Forked processes

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from sagaproof._drivers.protocol import Driver
-from sagaproof._drivers.steps import result_of, tells_pytest
+from sagaproof._drivers.steps import is_pytest_outcome, result_of
 from sagaproof._model.script import ToolCall
 from sagaproof._run.agent import Agent
 from sagaproof.errors import SagaproofError, UsageError
@@ -57,7 +57,7 @@ async def _call_tool(driver: Driver, call: ToolCall) -> Any:
     except SagaproofError:
         raise
     except Exception as error:  # the agent receives any exception of a tool
-        if tells_pytest(error):
+        if is_pytest_outcome(error):
             raise
         result = error
     if inspect.isgenerator(result) or inspect.isasyncgen(result):

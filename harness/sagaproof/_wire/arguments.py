@@ -20,7 +20,7 @@ class Headers(NamedTuple):
     if_match: str | None
 
 
-class Misfit(NamedTuple):
+class InvalidRequest(NamedTuple):
     """The error response to a request that matches no operation, and so reaches no fake."""
 
     status: int
@@ -28,7 +28,7 @@ class Misfit(NamedTuple):
     allow: str = ""
 
     @classmethod
-    def of(cls, status: int, code: str, message: str, allow: str = "") -> Misfit:
+    def of(cls, status: int, code: str, message: str, allow: str = "") -> InvalidRequest:
         """Build an error in the format of the neutral dialect. `allow` lists the allowed methods."""
         return cls(status, {"error": {"code": code, "message": message}}, allow)
 
@@ -65,29 +65,31 @@ def _unquoted(value: str) -> str:
     return text
 
 
-def arguments(query: str, body: bytes, content_type: str, types: Types) -> dict[str, Any] | Misfit:
+def arguments(query: str, body: bytes, content_type: str, types: Types) -> dict[str, Any] | InvalidRequest:
     """The arguments in query and body; where both name one, the body counts."""
     found = typed(parse_qsl(query, keep_blank_values=True), types) if query else {}
     if not body:
         return found
     more = _read_body(body, content_type, types)
-    if isinstance(more, Misfit) or not found:
+    if isinstance(more, InvalidRequest) or not found:
         return more
     return {**found, **more}
 
 
-def _read_body(body: bytes, content_type: str, types: Types) -> dict[str, Any] | Misfit:
+def _read_body(body: bytes, content_type: str, types: Types) -> dict[str, Any] | InvalidRequest:
     if content_type.startswith(_FORM):
         return typed(parse_qsl(body.decode("utf-8", "replace"), keep_blank_values=True), types)
     if content_type and "json" not in content_type:
         message = f"content type {content_type!r} is not supported. Send JSON or a form."
-        return Misfit.of(415, "unsupported_media_type", message)
+        return InvalidRequest.of(415, "unsupported_media_type", message)
     try:
         value = _JSON.decode(body.decode())
     except (ValueError, RecursionError) as error:
-        return Misfit.of(400, "malformed_json", f"the body is not valid JSON: {error}")
+        return InvalidRequest.of(400, "malformed_json", f"the body is not valid JSON: {error}")
     if not isinstance(value, dict):
-        return Misfit.of(400, "no_object", f"the body is a JSON {type(value).__name__}, expected an object")
+        return InvalidRequest.of(
+            400, "no_object", f"the body is a JSON {type(value).__name__}, expected an object"
+        )
     return value
 
 

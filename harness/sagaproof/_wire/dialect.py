@@ -11,7 +11,7 @@ from typing import Final, Protocol
 from sagaproof._inject.reply import Reply
 from sagaproof._model.claim import CALL_HEADER
 from sagaproof._model.fault import Observed
-from sagaproof._wire.arguments import Misfit
+from sagaproof._wire.arguments import InvalidRequest
 from sagaproof._wire.messages import Failure, Headers, Outcome, Request, Response, Truncated
 from sagaproof._world.delivery import Delivery
 from sagaproof.errors import UsageError
@@ -31,7 +31,7 @@ _HTML_PAGE: Final = (
 class Dialect(Protocol):
     """The API that a system speaks."""
 
-    def decode(self, request: Request, path: str) -> Delivery | Misfit | Response:
+    def decode(self, request: Request, path: str) -> Delivery | InvalidRequest | Response:
         """Translate a request into a call, or respond without one. `path` is below the system's address."""
 
     def encode(self, reply: Reply) -> Response:

@@ -8,7 +8,7 @@ from functools import lru_cache
 from typing import Any, Final, NamedTuple
 from urllib.parse import urlsplit
 
-from sagaproof._wire.arguments import Misfit
+from sagaproof._wire.arguments import InvalidRequest
 from sagaproof._wire.dialect import Dialect
 from sagaproof._wire.messages import SMTP, Target
 from sagaproof._wire.routes import NativeDialect
@@ -87,7 +87,7 @@ class Hosts:
         """Whether a system speaks SMTP."""
         return bool(self._smtp_places) or any(vendor.is_smtp for _, vendor in self._vendors)
 
-    def _find(self, target: Target) -> Found | Misfit | None:
+    def _find(self, target: Target) -> Found | InvalidRequest | None:
         _, scheme, host, port, path = target
         places = self._smtp_places if scheme == SMTP else self._places
         here = [place for place in places.get(host, ()) if place.port in {None, port}]
@@ -104,7 +104,9 @@ class Hosts:
         if isinstance(here[0].dialect, VendorDialect):  # which never responds with a 404 of ours
             return Found(here[0].system, here[0].dialect, f"//{host}{path}")
         known = ", ".join(place.prefix for place in here)
-        return Misfit.of(404, "no_such_route", f"{host} has nothing at {path}; its prefixes are {known}")
+        return InvalidRequest.of(
+            404, "no_such_route", f"{host} has nothing at {path}; its prefixes are {known}"
+        )
 
     def _add(self, system: System, dialect: Dialect, written: Iterable[str]) -> None:
         is_smtp = isinstance(dialect, VendorDialect) and dialect.is_smtp

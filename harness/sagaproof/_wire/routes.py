@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 from urllib.parse import unquote
 
 from sagaproof._inject.reply import Reply
-from sagaproof._wire.arguments import Misfit, Types, arguments, headers_that_count, typed
+from sagaproof._wire.arguments import InvalidRequest, Types, arguments, headers_that_count, typed
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.messages import Request, Response
 from sagaproof._world.delivery import Delivery
@@ -30,10 +30,10 @@ class NativeDialect:
     def __init__(self, system: System) -> None:
         self.find = lru_cache(maxsize=_PATHS_MAX)(Routes(system).find)
 
-    def decode(self, request: Request, path: str) -> Delivery | Misfit:
+    def decode(self, request: Request, path: str) -> Delivery | InvalidRequest:
         """Translate a request into a call, or into the error for an invalid request."""
         match = self.find(request.target.method, path)
-        if isinstance(match, Misfit):
+        if isinstance(match, InvalidRequest):
             return match
         return delivery(match, request.query, request.headers, request.body)
 
@@ -51,7 +51,9 @@ class Match(NamedTuple):
     target_key: str | None = None
 
 
-def delivery(match: Match, query: str, headers: Iterable[tuple[str, str]], body: bytes) -> Delivery | Misfit:
+def delivery(
+    match: Match, query: str, headers: Iterable[tuple[str, str]], body: bytes
+) -> Delivery | InvalidRequest:
     """Decode a request into a call, or return an error response (400, 415)."""
     if match.target_key is not None:
         return Delivery(match.operation, {}, target_key=match.target_key)
@@ -59,12 +61,12 @@ def delivery(match: Match, query: str, headers: Iterable[tuple[str, str]], body:
     if not query and not body:
         return Delivery(match.operation, dict(match.args), key, if_match)
     args = arguments(query, body, content_type, match.types)
-    if isinstance(args, Misfit):
+    if isinstance(args, InvalidRequest):
         return args
     for name, value in match.args.items():
         if args.setdefault(name, value) != value:
             message = f"{name} is {value!r} in the path but {args[name]!r} in the arguments"
-            return Misfit.of(400, "contradiction", message)
+            return InvalidRequest.of(400, "contradiction", message)
     return Delivery(match.operation, args, key, if_match)
 
 
@@ -119,7 +121,7 @@ class Routes:
         if self._undoes:
             self._put("", _UNDO, {"operation": (str,), "key": (str,)})
 
-    def find(self, method: str, path: str) -> Match | Misfit:
+    def find(self, method: str, path: str) -> Match | InvalidRequest:
         """Return the operation at a percent-encoded path, or an error response (404, 405)."""
         segments = [unquote(segment) for segment in path.split("/")[1:]]
         others: list[str] = []
@@ -132,12 +134,12 @@ class Routes:
         if others:
             allow = ", ".join(sorted(set(others)))
             message = f"{self._name} has no {requested}; there, it has {allow}"
-            return Misfit.of(405, "method_not_allowed", message, allow)
+            return InvalidRequest.of(405, "method_not_allowed", message, allow)
         alike = [route for route in self._known if route.startswith(f"{method} ")]
         advice = suggest(requested, alike or self._known)
-        return Misfit.of(404, "no_such_route", f"{self._name} has no {requested}. {advice}".rstrip())
+        return InvalidRequest.of(404, "no_such_route", f"{self._name} has no {requested}. {advice}".rstrip())
 
-    def _match(self, target: _Target, segments: Sequence[str]) -> Match | Misfit:
+    def _match(self, target: _Target, segments: Sequence[str]) -> Match | InvalidRequest:
         args = typed(((name, segments[at]) for at, name in target.params), target.types)
         if target.operation:
             return Match(target.operation, args, target.types)
@@ -145,7 +147,7 @@ class Routes:
         if undo is None:
             advice = suggest(args["operation"], self._undoes)
             message = f"{self._name}.{args['operation']} cannot be undone by key. {advice}".rstrip()
-            return Misfit.of(404, "nothing_to_undo", message)
+            return InvalidRequest.of(404, "nothing_to_undo", message)
         return Match(undo, {}, {}, args["key"])
 
     def _put(self, name: str, route: str, types: Types) -> None:

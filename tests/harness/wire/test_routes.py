@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from sagaproof._wire.arguments import Misfit
+from sagaproof._wire.arguments import InvalidRequest
 from sagaproof._wire.hosts import Hosts
 from sagaproof._wire.messages import Target
 from sagaproof._wire.routes import Match, Routes, delivery
@@ -53,17 +53,17 @@ ROUTES = Routes(Shop())
 
 def call(
     request: str, body: object = None, headers: Mapping[str, str] | None = None, query: str = ""
-) -> Delivery | Misfit:
+) -> Delivery | InvalidRequest:
     method, _, path = request.partition(" ")
     match = ROUTES.find(method, path)
-    if isinstance(match, Misfit):
+    if isinstance(match, InvalidRequest):
         return match
     content = body if isinstance(body, bytes) else b"" if body is None else json.dumps(body).encode()
     return delivery(match, query, (headers or {}).items(), content)
 
 
 def status(found: object) -> int:
-    assert isinstance(found, Misfit)
+    assert isinstance(found, InvalidRequest)
     return found.status
 
 
@@ -142,7 +142,7 @@ def test_unknown_paths_are_404_with_the_nearest_route() -> None:
 
 def test_a_known_path_with_another_method_is_405_and_names_those_there_are() -> None:
     found = call("DELETE /orders/search")
-    assert isinstance(found, Misfit)
+    assert isinstance(found, InvalidRequest)
     assert (found.status, found.allow) == (405, "GET, POST")
 
 
@@ -229,10 +229,10 @@ def reached(hosts: Hosts, host: str, path: str, port: int = 443) -> tuple[str, s
     found = hosts.find(Target.http("GET", "https", host, port, path))
     if found is None:
         return None
-    if isinstance(found, Misfit):
+    if isinstance(found, InvalidRequest):
         return "", found.status
     match = found.dialect.find("GET", found.path)
-    return found.system.name, match.status if isinstance(match, Misfit) else match.args["order_id"]
+    return found.system.name, match.status if isinstance(match, InvalidRequest) else match.args["order_id"]
 
 
 @pytest.mark.parametrize("written", ["acme.test/shop", "https://acme.test/shop", "http://ACME.test:80/shop/"])

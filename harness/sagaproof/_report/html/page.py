@@ -18,7 +18,7 @@ from sagaproof._report.formatting import group_by_message, plural
 from sagaproof._report.html.finding import CardView, anchors, cards, outcome_text
 from sagaproof._report.html.grid import MEANINGS, grid_view, state_label
 from sagaproof._report.html.overview import overview, verdict
-from sagaproof._report.html.problem import ProblemView, by_harm, problem_views, short_places
+from sagaproof._report.html.problem import ProblemView, by_impact, problem_views, short_places
 from sagaproof._report.html.state import value_text
 from sagaproof._report.schema import CheckPart, CodePart, FindingPart, Report, ScenarioPart, UndoCodePart
 from sagaproof._report.text.lines import gaps_text, headline, level_line, tally_line
@@ -38,7 +38,7 @@ def as_html(report: Report) -> str:
     pairs = zip(report.scenarios, anchors(report.scenarios), strict=True)
     views = [_scenario_view(number, *pair) for number, pair in enumerate(pairs, start=1)]
     every: list[CardView] = [card for view in views for card in view["cards"]]
-    problems = by_harm(problem for view in views for problem in view["problems"])
+    problems = by_impact(problem for view in views for problem in view["problems"])
     causes: dict[str, list[ProblemView]] = {card.anchor: [] for card in every}
     for problem in problems:
         for card in problem.cards:

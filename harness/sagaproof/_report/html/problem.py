@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from sagaproof._checks.mistakes import harm_order
+from sagaproof._checks.mistakes import impact_order
 from sagaproof._report.findings import finding_key
 from sagaproof._report.html.finding import CardView, Lanes, short_timeline
 from sagaproof._report.problems import findings_of, new_problems, problems_of
@@ -71,8 +71,8 @@ def classification(problem: ProblemPart, scenario: ScenarioPart) -> str:
     return "known" if any(reason is not None for reason in reasons) else "expected"
 
 
-def by_harm(problems: Iterable[ProblemView]) -> list[ProblemView]:
+def by_impact(problems: Iterable[ProblemView]) -> list[ProblemView]:
     """Sort the problems of all scenarios: new ones first, and then the most harmful."""
     return sorted(
-        problems, key=lambda one: (one.classification != "new", harm_order(one.part.id, one.part.severity))
+        problems, key=lambda one: (one.classification != "new", impact_order(one.part.id, one.part.severity))
     )

@@ -11,11 +11,13 @@ _GAP_NAMES: Final = {
     "check": "checks never reached",
     "sometimes": "required states",
     "undo": "compensations never run",
-    "uncompensated": "compensations never run",
     "uncalled": "tools never called",
     "when": "conditions never met",
 }
-"""How a summary line names a gap, by the kind of its notice. An "unchecked" notice brings its own name."""
+"""How a summary line names a gap, by the kind of its notice. An "unchecked" notice brings its own name.
+
+"uncompensated" is absent because a correct saga never compensates its last step, and could not close that gap.
+"""
 
 _BUILT_IN_CHECKS: Final = frozenset(check.slug for check in catalogue.ALL)
 

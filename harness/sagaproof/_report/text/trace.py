@@ -55,7 +55,7 @@ def trace_lines(finding: FindingPart, *, width: int) -> list[str]:
 def short_trace_lines(finding: FindingPart, *, width: int, room: int) -> list[str]:
     """Render the most relevant rows of a run in `room` lines, or in as many as its faults need."""
     steps = _steps_of(finding)
-    if steps and steps[-1].kind == "ended" and steps[-1].what in finding.says:
+    if steps and steps[-1].kind == "ended" and not steps[-1].saga and steps[-1].what in finding.says:
         steps = steps[:-1]
     labels = {fault.number: fault.text for fault in finding.faults}
     whole = _lines([Block(0, steps)], labels, width)

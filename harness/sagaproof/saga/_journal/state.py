@@ -166,7 +166,8 @@ class Note:
 
     def matches(self, fields: dict[str, Any]) -> bool:
         """Return whether the note has these fields. A note of 0.1.0 has no `why`, and matches any."""
-        return all(self.body.get(name, value) == value for name, value in fields.items())
+        body = {"why": fields["why"], **self.body}
+        return all(body.get(name) == value for name, value in fields.items())
 
 
 # A dict lookup is ten times faster than calling the enum, and every fold needs these.
