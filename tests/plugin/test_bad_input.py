@@ -17,7 +17,7 @@ def explored(body: str, **options: str) -> str:
 
 def failure(ran: Any) -> str:
     """What the short summary says of the one failed test."""
-    line: str = next(line for line in ran.output.splitlines() if line.startswith("FAILED"))
+    line: str = next(line for line in ran.output.splitlines() if line.startswith("FAILED test_"))
     return line.partition(" - ")[2]
 
 

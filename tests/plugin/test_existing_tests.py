@@ -85,7 +85,7 @@ def project(example):
 
 def only_the_buggy_form_fails(ran):
     ran.came_to(1, failed=1, passed=1).shows(r"FAILED test_it.py::\S*buggy\S* - \d problems? in \d+ runs")
-    return ran.says("rejected-pivot-unwinds", "--saga-plan=shop.post_parcels.1=422")
+    return ran.says("[missing-compensation]", "--saga-plan=shop.post_parcels.1=422")
 
 
 BASIC = """
@@ -487,7 +487,7 @@ def test_recovery_runs_while_the_fixtures_are_active(project, remembers):
     if remembers:
         ran.came_to(0, passed=1)
     else:
-        ran.came_to(1, failed=1).says("[duplicate-write]", "a new process recovers")
+        ran.came_to(1, failed=1).says("[repeated-recovery]", "a new process recovers")
 
 
 def test_a_saga_that_never_ends_is_a_finding(project):

@@ -16,7 +16,7 @@ _GAP_NAMES: Final = {
 }
 """How a summary line names a gap, by the kind of its notice. An "unchecked" notice brings its own name.
 
-"uncompensated" is absent because a correct saga never compensates its last step, and could not close that gap.
+"uncompensated" is absent because a correct saga never compensates its last step, so the gap never closes.
 """
 
 _BUILT_IN_CHECKS: Final = frozenset(check.slug for check in catalogue.ALL)
