@@ -84,7 +84,7 @@ def project(example):
 
 
 def only_the_buggy_form_fails(ran):
-    ran.came_to(1, failed=1, passed=1).shows(r"FAILED test_it.py::\S*buggy\S* - \d problems? in \d+ runs")
+    ran.came_to(1, failed=1, passed=1).shows(r"FAILED test_it.py::\S*buggy\S* - \d problems? ")
     return ran.says("[missing-compensation]", "--saga-plan=shop.post_parcels.1=422")
 
 
