@@ -1,4 +1,4 @@
-"""Mark the slow tests, run long files first, and in CI fail a test that skips for want of a tool."""
+"""Mark the slow tests, run long files first, compare messages with snapshots, and in CI forbid some skips."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pathlib import Path
 import freezegun
 import pytest
 from hypothesis import given, settings, strategies
-from tests import slow
+from tests import messages, slow
 
 WANT = "needs "
 LONG = Path(__file__).with_name("scenarios")
@@ -56,6 +56,15 @@ def pytest_runtest_protocol(
     if nextitem is not None and nextitem.path != item.path:
         freeze_survivors()  # many libraries are only imported while a test runs
     return result
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+    if not item.path.is_relative_to(messages.TESTS):  # test_skips.py copies this file to other folders
+        return (yield)
+    path, test = messages.snapshot_of(item.path), item.nodeid.partition("::")[2]
+    with messages.compared_with_snapshot(path, test, item.funcargs.get("tmp_path")):
+        return (yield)
 
 
 @pytest.fixture

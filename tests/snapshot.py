@@ -9,16 +9,20 @@ import os
 from pathlib import Path
 from typing import Final
 
-__all__ = ["FOLDER", "require_kept"]
+__all__ = ["FOLDER", "is_writing", "require_kept"]
 
 FOLDER: Final = Path(__file__).with_name("snapshots")
+
+
+def is_writing() -> bool:
+    return os.environ.get("SAGAPROOF_SNAPSHOTS") == "write"
 
 
 def require_kept(name: str, text: str) -> None:
     """Fail unless this text is what is kept under `name`, a path below the folder without its ending."""
     path = FOLDER / f"{name}.txt"
     text = "".join(f"{line.rstrip()}\n" for line in text.rstrip().splitlines())
-    if os.environ.get("SAGAPROOF_SNAPSHOTS") == "write":
+    if is_writing():
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text, encoding="utf-8")
     assert path.is_file(), (

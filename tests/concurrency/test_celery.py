@@ -16,6 +16,7 @@ from celery.exceptions import Ignore, Reject
 from fastapi import FastAPI
 from fastapi.testclient import TestClient
 from tests.campaigns import error_of, explored, found, problems, text_of
+from tests.messages import assert_message
 
 from sagaproof import database, explore
 
@@ -147,7 +148,7 @@ def test_an_early_acknowledgement_loses_the_message(app):
         ({"reject_on_worker_lost": True, "retry_on_worker_lost": True, "max_retries": 0}, [0]),
     ],
 )
-def test_what_follows_the_death_of_a_pool_process(app, options, retries):
+def test_recovery_from_the_crash_of_a_pool_process(app, options, retries):
     seen, plan = [], "billing.charge.1=crash-before"
     task = paying(app, seen=seen, **options)
 
@@ -332,7 +333,7 @@ def test_a_class_that_is_not_registered_is_an_error():
     class Pay(celery.Task):
         name = "pay"
 
-    assert "is not a registered Celery task" in error_of(enqueuing(Pay))
+    assert_message(error_of(enqueuing(Pay)), "saga=", "Pay")
 
 
 def test_an_async_task_is_an_error(app):
@@ -340,11 +341,11 @@ def test_an_async_task_is_an_error(app):
     async def pay(amount):
         charge(amount)
 
-    assert "does not await" in error_of(enqueuing(pay))
+    assert_message(error_of(enqueuing(pay)), "async def")
 
 
 def test_a_task_that_is_never_called_is_an_error(app):
-    assert "never calls the saga pay" in error_of(enqueuing(paying(app, name="pay"), lambda _: None))
+    assert_message(error_of(enqueuing(paying(app, name="pay"), lambda _: None)), "pay")
 
 
 def test_a_web_handler_may_enqueue_the_task(app):
@@ -381,7 +382,7 @@ def test_another_task_is_a_part_of_the_saga_if_the_app_is_eager(app):
 
 def test_another_task_is_an_error_if_it_needs_a_broker(app):
     error = error_of(enqueuing(with_follow_up(app)))
-    assert "the Celery task follow_up is enqueued" in error
+    assert_message(error, "follow_up")
     assert "task_always_eager=True" in error
 
 
@@ -395,7 +396,7 @@ def test_another_task_is_an_error_if_it_needs_a_broker(app):
     ids=["chain", "chord", "unregistered"],
 )
 def test_a_workflow_that_needs_a_broker_is_an_error(app, call):
-    assert "there is no broker" in error_of(enqueuing(paying(app), call))
+    assert_message(error_of(enqueuing(paying(app), call)), "broker")
 
 
 def test_nothing_is_published_or_stored(any_app):

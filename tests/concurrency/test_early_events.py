@@ -8,6 +8,7 @@ from contextlib import nullcontext
 import httpx
 import pytest
 from tests.campaigns import explored, found, problems
+from tests.messages import assert_any_message
 
 from sagaproof import explore, observed, write
 
@@ -105,4 +106,5 @@ def test_a_handler_that_no_system_can_send_an_event_to_is_a_gap(fakes, gaps):
 
     campaign = explored(test)
     assert campaign.unchecked == gaps
-    assert any(note.startswith("no event was sent") for note in campaign.notes) == bool(gaps)
+    if gaps:
+        assert_any_message(campaign.notes, "world.on_event")

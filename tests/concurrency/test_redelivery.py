@@ -6,6 +6,7 @@ import uuid
 import httpx
 import pytest
 from tests.campaigns import explored, found, problems, text_of
+from tests.messages import raises_message
 
 from sagaproof import explore
 from sagaproof._model.event import Ended, Redelivered
@@ -130,9 +131,9 @@ def test_an_async_handler_is_redelivered():
     assert ("applied-once", "request.end.1=redelivered") in found(explored(test))
 
 
-@pytest.mark.parametrize(("redeliver", "text"), [(True, "needs saga="), ("yes", "is not valid")])
-def test_bad_arguments_are_refused(redeliver, text):
-    with pytest.raises(UsageError, match=text):
+@pytest.mark.parametrize(("redeliver", "named"), [(True, "saga="), ("yes", "redeliver='yes'")])
+def test_bad_arguments_are_refused(redeliver, named):
+    with raises_message(UsageError, named):
         explore(redeliver=redeliver)(lambda: None)
 
 

@@ -9,6 +9,7 @@ from contextlib import nullcontext
 import httpx
 import pytest
 from tests.campaigns import attempt, error_of, explored, found, problems, text_of
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof import explore
 from sagaproof._model.claim import Ending
@@ -71,7 +72,7 @@ def test_every_schedule_within_the_bound_is_run_once(sagas, calls, preemptions, 
     orders = []
     campaign = explored(counting_test(sagas, calls, preemptions, is_async, orders))
     assert (campaign.runs, len(set(orders)), found(campaign)) == (schedules, schedules, set())
-    assert any(note.startswith(f"{schedules} schedules of {sagas} sagas") for note in campaign.notes)
+    assert_any_message(campaign.notes, f"{schedules} schedules", f"{sagas} sagas")
 
 
 def test_the_serial_plans_give_every_order():
@@ -184,7 +185,8 @@ def test_locks_in_opposite_orders_are_a_deadlock_unless_a_wait_times_out(timeout
     threads = threading.active_count()
     campaign = explored(test)
     assert problems(campaign) == ({"deadlock"} if timeout < 0 else set())
-    assert timeout > 0 or "saga 1 waits for a lock at" in campaign.findings[0].says
+    if timeout < 0:
+        assert_message(campaign.findings[0].says, "saga 1", "lock")
     assert threading.active_count() == threads
 
 
@@ -250,7 +252,7 @@ def test_each_saga_is_judged_by_itself():
     assert problems(campaign) == {"missing-compensation"}
     assert {str(one.plan) for one in campaign.findings} == {"mail.send.1=422"}
     finding = campaign.findings[0]
-    assert finding.says.startswith("saga 2: raised ToolError")
+    assert_message(finding.says, "saga 2", "ToolError")
     assert 900 in [finding.history.calls[call].first.args.get("amount") for call in finding.calls]
 
 
@@ -270,22 +272,22 @@ async def asynchronous():
 
 
 @pytest.mark.parametrize(
-    ("call", "text"),
+    ("call", "named"),
     [
-        (lambda world: world.together(print), "takes 2 to 4 sagas, but got 1"),
-        (lambda world: world.together(None, None), "Do not call the saga yourself"),
-        (lambda world: world.together(int, int, preemptions=-1), "preemptions=-1 is not valid"),
-        (lambda world: world.together(asynchronous, asynchronous), "await world.together"),
-        (lambda world: world.together(asynchronous(), asynchronous()), "await world.together"),
-        (lambda world: [world.together(int, int), world.together(int, int)], "called twice"),
+        (lambda world: world.together(print), ["2", "4", "1"]),
+        (lambda world: world.together(None, None), ["None", "lambda:"]),
+        (lambda world: world.together(int, int, preemptions=-1), ["preemptions=-1"]),
+        (lambda world: world.together(asynchronous, asynchronous), ["await world.together"]),
+        (lambda world: world.together(asynchronous(), asynchronous()), ["await world.together"]),
+        (lambda world: [world.together(int, int), world.together(int, int)], ["world.together"]),
     ],
 )
-def test_misuse_is_an_error_with_advice(call, text):
+def test_misuse_is_an_error_with_advice(call, named):
     @explore(systems=["crm"])
     def test(world):
         call(world)
 
-    assert text in error_of(test)
+    assert_message(error_of(test), *named)
 
 
 def test_it_cannot_be_combined_with_saga():
@@ -296,7 +298,7 @@ def test_it_cannot_be_combined_with_saga():
     def test(world):
         world.together(handler, handler)
 
-    assert "Remove saga=" in error_of(test)
+    assert_message(error_of(test), "saga=")
 
 
 def test_an_exception_of_the_first_saga_without_a_fault_makes_the_test_incomplete():
@@ -304,7 +306,7 @@ def test_an_exception_of_the_first_saga_without_a_fault_makes_the_test_incomplet
     def test(world):
         world.together(lambda: 1 / 0, int)
 
-    assert "saga 1 raised ZeroDivisionError" in attempt(test).incomplete[0]
+    assert_message(attempt(test).incomplete[0], "saga 1", "ZeroDivisionError")
 
 
 @pytest.mark.parametrize(
@@ -334,4 +336,4 @@ def test_waiting_for_the_thread_of_a_saga_is_not_a_wait_of_the_user():
         world.billing.add_customer("cus_7")
         world.together(pay, pay)
 
-    assert not any("waits in real time" in note for note in explored(test).notes)
+    assert [notice for notice in explored(test).notices if notice.kind == "note"] == []

@@ -6,6 +6,7 @@ from contextlib import suppress
 import httpx
 import pytest
 from tests.campaigns import error_of, explored, found, problems, text_of
+from tests.messages import assert_message
 
 from sagaproof import database, explore
 
@@ -50,14 +51,14 @@ def test_a_failed_saga_that_restores_its_rows_passes(shop):
 
 
 @pytest.mark.parametrize(
-    ("on_failure", "left"),
-    [([FAIL], "db.products[mug].stock: 5 -> 4"), ([RESTOCK], "db.orders[1] was added")],
+    ("on_failure", "named"),
+    [([FAIL], ["db.products[mug].stock", "5 -> 4"]), ([RESTOCK], ["db.orders[1]"])],
 )
-def test_a_row_that_is_left_behind_is_found(shop, on_failure, left):
+def test_a_row_that_is_left_behind_is_found(shop, on_failure, named):
     campaign = explored(checkout_test(shop, on_failure))
     assert found(campaign) == {("rows-match-outcome", "billing.charge.1=422")}
     assert problems(campaign) == {"rows-left-behind"}
-    assert campaign.findings[0].says.endswith(left)
+    assert_message(campaign.findings[0].says, *named)
     assert "products mug stock 5 -> 4" in text_of(campaign)
 
 
@@ -153,7 +154,7 @@ def test_a_swallowed_commit_error_is_found(shop):
     campaign = explored(test)
     assert found(campaign) == {("rows-match-outcome", "db.commit.2=commit-fails")}
     assert problems(campaign) == {"ignored-failure"}
-    assert "db.orders[1].status is 'new', not 'paid'" in campaign.findings[0].says
+    assert_message(campaign.findings[0].says, "db.orders[1].status", "'new'", "'paid'")
 
 
 @pytest.mark.parametrize("is_inside", [True, False])

@@ -8,6 +8,7 @@ import pytest
 import sqlalchemy as sa
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 from tests.campaigns import attempt, error_of, explored
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof import database, explore
 from sagaproof.errors import UsageError
@@ -71,14 +72,14 @@ def test_without_a_target_each_database_that_the_test_writes_to_is_watched_and_r
 def test_writes_that_are_never_committed_are_an_error(sqlite_file):
     with closing(sqlite3.connect(sqlite_file)) as connection:
         error = error_of(declaring(database(sqlite_file), lambda: connection.execute(TAKE)))
-    assert "writes to products were never committed" in error
+    assert_message(error, "products")
 
 
 def test_a_database_that_was_not_handed_over_is_left_alone_and_reported(sqlite_file, tmp_path):
     campaign = attempt(declaring(database(tmp_path / "other.db"), lambda: take(sqlite_file)))
     assert stock(sqlite_file) < 5
     assert campaign.unchecked == ["database writes", "unused databases"]
-    assert any("Add database(...) to systems=" in note for note in campaign.notes)
+    assert_any_message(campaign.notes, "database(...)", "systems=")
 
 
 @pytest.mark.parametrize(
@@ -110,36 +111,37 @@ def test_an_outer_transaction_that_outlives_a_run_is_an_error_with_the_remedy(sq
             session.commit()
 
         errors = [error_of(declaring(database(target), saga)) for target in (session, engine)]
-    assert all("in a function-scoped fixture" in error for error in errors)
+    for error in errors:
+        assert_message(error, "function-scoped")
     assert stock(sqlite_file) == 5
 
 
 @pytest.mark.parametrize(
-    ("options", "text"),
+    ("options", "named"),
     [
-        ({"journal": ["outbx"]}, "journal= names 'outbx', which is not in the database"),
-        ({"cancelled": {"order": {"status": "x"}}}, "'orders'"),
-        ({"cancelled": {"orders": {"state": "x"}}}, "'orders.status'"),
-        ({"cancelled": {"products": lambda row: row["count"]}}, "these columns: sku, stock"),
-        ({"ignore": ["attempts"]}, "ignore= names 'attempts'"),
+        ({"journal": ["outbx"]}, ["journal=", "'outbx'"]),
+        ({"cancelled": {"order": {"status": "x"}}}, ["'orders'"]),
+        ({"cancelled": {"orders": {"state": "x"}}}, ["'orders.status'"]),
+        ({"cancelled": {"products": lambda row: row["count"]}}, ["KeyError", "sku, stock"]),
+        ({"ignore": ["attempts"]}, ["ignore=", "'attempts'"]),
     ],
 )
-def test_a_name_that_matches_nothing_is_an_error(sqlite_file, options, text):
-    assert text in error_of(declaring(database(sqlite_file, **options), lambda: take(sqlite_file)))
+def test_a_name_that_matches_nothing_is_an_error(sqlite_file, options, named):
+    assert_message(error_of(declaring(database(sqlite_file, **options), lambda: take(sqlite_file))), *named)
 
 
 @pytest.mark.parametrize(
-    ("target", "text"),
+    ("target", "named"),
     [
-        (":memory:", "Put it in a file"),
-        ("mysql://localhost/shop", "mysql is not supported"),
-        ("$UNSET_DATABASE", "UNSET_DATABASE is not set"),
-        (7, "is not a database"),
-        ("/no/such/folder/shop.db", "cannot be opened"),
+        (":memory:", ["':memory:'", "tmp_path"]),
+        ("mysql://localhost/shop", ["mysql"]),
+        ("$UNSET_DATABASE", ["UNSET_DATABASE"]),
+        (7, ["int"]),
+        ("/no/such/folder/shop.db", ["OperationalError"]),
     ],
 )
-def test_an_unusable_target_is_an_error(target, text):
-    assert text in error_of(declaring(database(target)))
+def test_an_unusable_target_is_an_error(target, named):
+    assert_message(error_of(declaring(database(target))), *named, varying=r"(?<=OperationalError: )[^(]*")
 
 
 @pytest.mark.parametrize(
@@ -152,14 +154,16 @@ def test_bad_arguments_are_refused_at_once(arguments):
 
 
 def test_real_crashes_are_refused(sqlite_file):
-    assert "does not work with database()" in error_of(
-        declaring(database(sqlite_file), crash="real", recover=lambda: None)
+    assert_message(
+        error_of(declaring(database(sqlite_file), crash="real", recover=lambda: None)),
+        'crash="real"',
+        "database()",
     )
 
 
 def test_workers_do_not_share_a_database(sqlite_file):
     campaign = explored(declaring(database(sqlite_file), lambda: take(sqlite_file), workers=2))
-    assert any("without workers" in note for note in campaign.notes)
+    assert_any_message(campaign.notes, "workers")
     assert (campaign.runs, stock(sqlite_file)) == (2, 5)
 
 

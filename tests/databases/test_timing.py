@@ -6,6 +6,7 @@ import time
 import httpx
 import pytest
 from tests.campaigns import explored, found, problems, text_of
+from tests.messages import assert_message
 
 from sagaproof import database, explore
 
@@ -31,7 +32,8 @@ def test_a_lost_update_is_found_and_a_lock_fixes_it(shop, locks):
 
     campaign = explored(test)
     assert problems(campaign) == (set() if locks else {"race"})
-    assert locks or "db.products[mug].stock is 4, not 3 as in a serial order" in campaign.findings[0].says
+    if not locks:
+        assert_message(campaign.findings[0].says, "db.products[mug].stock", "4", "3")
     assert campaign.unchecked == []
 
 

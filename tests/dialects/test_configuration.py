@@ -11,6 +11,7 @@ from hypothesis import settings
 from hypothesis.stateful import invariant, run_state_machine_as_test
 from tests.campaigns import error_of, explored, found
 from tests.dialects.support import CARD, billing, hubspot, speaking
+from tests.messages import assert_message, raises_message
 
 from sagaproof import AgentMachine, explore, observed, operation
 from sagaproof._api.registry import systems
@@ -23,31 +24,31 @@ DIALECTS = {"billing": "stripe", "crm": "hubspot"}
 
 
 @pytest.mark.parametrize(
-    ("call", "text"),
+    ("call", "named"),
     [
         (
             lambda: billing.quotes.create({"customer": "cus_1"}),
             '@operation(effect=..., route="POST /v1/quotes")',
         ),
-        (lambda: billing.invoices.search({"query": "a"}), "does not model GET /v1/invoices/search"),
+        (lambda: billing.invoices.search({"query": "a"}), "GET /v1/invoices/search"),
         (
             lambda: billing.customers.create({"tax_exempt": "none"}),
             'stored = {"POST /v1/customers": ["tax_exempt"]}',
         ),
-        (lambda: billing.customers.create({"emial": "a"}), "Did you mean 'email'?"),
-        (lambda: billing.payment_intents.create({**CARD, "expand": ["review"]}), "the expansion of 'review'"),
+        (lambda: billing.customers.create({"emial": "a"}), "'email'"),
+        (lambda: billing.payment_intents.create({**CARD, "expand": ["review"]}), "'review'"),
         (
             lambda: billing.payment_intents.create(
                 {**CARD, "payment_method": "pm_card_threeDSecure2Required"}
             ),
-            "test card",
+            "'pm_card_threeDSecure2Required'",
         ),
-        (lambda: httpx.get("https://api.stripe.com/operations/charge/k"), "does not model GET /operations"),
-        (lambda: hubspot("companies").get_by_id("1"), "does not model GET /crm/v3/objects/companies/1"),
+        (lambda: httpx.get("https://api.stripe.com/operations/charge/k"), "GET /operations"),
+        (lambda: hubspot("companies").get_by_id("1"), "GET /crm/v3/objects/companies/1"),
         (lambda: hubspot("deals").get_by_id("1", id_property="order"), "world.crm.make_unique('order')"),
     ],
 )
-def test_what_is_not_modelled_is_an_error_although_the_saga_catches_it(call, text):
+def test_an_unmodelled_request_is_an_error_although_the_saga_catches_it(call, named):
     @explore(dialects=DIALECTS)
     def test():
         with suppress(Exception):
@@ -55,34 +56,37 @@ def test_what_is_not_modelled_is_an_error_although_the_saga_catches_it(call, tex
 
     error = error_of(test)
 
-    assert text in error
+    assert_message(error, named)
     assert "test_configuration.py:" in error
 
 
 @pytest.mark.parametrize(
-    ("options", "text"),
+    ("options", "named"),
     [
-        ({"dialects": {"billing": "strpe"}}, "no dialect is registered as 'strpe'. Did you mean 'stripe'?"),
-        ({"dialects": {"biling": "stripe"}}, "Did you mean 'billing'?"),
-        ({"dialects": {"crm": "stripe"}}, "the Stripe dialect cannot translate the system 'crm'"),
-        ({"dialects": {"mail": ["smtp", "resend"]}}, "is not a dialect. Give one name"),
-        ({"dialects": "stripe"}, "dialects='stripe' is not a mapping"),
-        ({"dialects": DIALECTS, "systems": [observed("https://billing.test")]}, "It needs the fake Billing"),
-        ({"hosts": {"mail": "smtp://a.test"}}, "does not fit mail, which speaks HTTP"),
-        ({"hosts": {"mail": "https://a.test"}, "dialects": {"mail": "smtp"}}, "which speaks SMTP"),
+        ({"dialects": {"billing": "strpe"}}, ["'strpe'", "'stripe'"]),
+        ({"dialects": {"biling": "stripe"}}, ["'billing'"]),
+        ({"dialects": {"crm": "stripe"}}, ["Stripe", "'crm'"]),
+        ({"dialects": {"mail": ["smtp", "resend"]}}, ["['smtp', 'resend']"]),
+        ({"dialects": "stripe"}, ["dialects='stripe'"]),
+        (
+            {"dialects": DIALECTS, "systems": [observed("https://billing.test")]},
+            ["Billing", "ObservedSystem"],
+        ),
+        ({"hosts": {"mail": "smtp://a.test"}}, ["HTTP"]),
+        ({"hosts": {"mail": "https://a.test"}, "dialects": {"mail": "smtp"}}, ["SMTP"]),
     ],
 )
-def test_invalid_configuration(options, text):
+def test_invalid_configuration(options, named):
     with pytest.raises((UsageError, AssertionError)) as raised:
         explore(**options)(lambda: None)()
 
-    assert text in " ".join(str(raised.value).split())
+    assert_message(" ".join(str(raised.value).split()), *named)
 
 
 def test_hosts_replaces_the_vendors_host():
     with speaking({"billing": ("https://proxy.test/stripe",)}, billing="stripe") as world:
         assert httpx.post("https://proxy.test/stripe/v1/customers").json()["id"] in world.billing.customers
-        with pytest.raises(UsageError, match="outside the path that hosts= gives"):
+        with raises_message(UsageError, "hosts="):
             httpx.get("https://proxy.test/v1/customers")
         with pytest.raises(LeakError), httpx.Client(trust_env=False) as client:
             client.get("https://billing.test/customers")
@@ -99,9 +103,8 @@ def test_an_instance_speaks_the_dialect_of_its_latest_test():
 def test_a_dialect_that_no_call_reaches_is_a_gap():
     campaign = explored(explore(dialects=DIALECTS, faults=0)(lambda: billing.customers.list().data or None))
 
-    assert [note for note in campaign.notes if "no call reached" in note] == [
-        "no call reached crm as HubSpot in the saga. If one should, check that no mock replaces its client"
-    ]
+    [message] = [note for note in campaign.notes if "no call reached" in note]
+    assert_message(message, "crm", "HubSpot")
     assert campaign.unchecked == ["services never called"]
 
 
@@ -113,7 +116,7 @@ def test_the_error_replaces_that_of_the_sdk_in_an_existing_test():
     def test():
         saga()
 
-    assert "does not model POST /v1/quotes" in error_of(test)
+    assert_message(error_of(test), "POST /v1/quotes")
 
 
 def test_a_subclass_adds_stored_parameters():

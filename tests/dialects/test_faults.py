@@ -8,6 +8,7 @@ import stripe
 from sendgrid.helpers.mail import Mail
 from tests.campaigns import error_of, explored
 from tests.dialects.support import CARD, billing, calls, formance, hubspot, send_letter, sendgrid
+from tests.messages import assert_message
 
 from sagaproof import explore
 
@@ -156,4 +157,4 @@ def test_only_the_vendors_faults_are_injected(name, has, lacks):
 def test_a_plan_with_another_fault_is_a_usage_error():
     error = error_of(subject("smtp", []), "mail.send.1=garbage")
 
-    assert "'garbage' cannot be injected at mail.send.1, because SMTP does not fail in that way" in error
+    assert_message(error, "'garbage'", "mail.send.1", "SMTP")

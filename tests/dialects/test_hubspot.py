@@ -9,6 +9,7 @@ from hubspot.crm import deals
 from hubspot.crm.associations.v4 import models as association_models
 from hubspot.crm.deals import models
 from tests.dialects.support import CRM, hubspot, responses, speaking, uncalled
+from tests.messages import raises_message
 
 from sagaproof._model.event import InvariantFailed
 from sagaproof.errors import UsageError
@@ -267,5 +268,5 @@ def test_in_finds_a_string_only_in_lower_case(world, value, found):
 def test_a_label_is_not_taken_for_the_default_association(categories):
     types = [{"associationCategory": one, "associationTypeId": 3} for one in categories]
 
-    with pytest.raises(UsageError, match="association labels"), speaking(crm="hubspot"):
+    with raises_message(UsageError, "HubSpot", "labels"), speaking(crm="hubspot"):
         hubspot("deals").create({"properties": {}, "associations": [{"to": {"id": "7"}, "types": types}]})

@@ -18,6 +18,7 @@ from sendgrid.helpers.mail import Attachment, Mail
 from tests.campaigns import explored
 from tests.dialects.support import letter, send_letter, sendgrid, speaking
 from tests.intercept import failing_servers
+from tests.messages import assert_message, raises_message
 
 from sagaproof import explore
 from sagaproof._model.event import Responded
@@ -102,7 +103,7 @@ def test_djangos_backend():
 def test_hosts_limits_smtp_to_one_server():
     with speaking({"mail": ("smtp://smtp.example.com:587",)}, mail="smtp") as world:
         send_letter()
-        with pytest.raises(LeakError, match=r"smtp\.example\.com:25 was blocked"):
+        with raises_message(LeakError, "smtp.example.com:25"):
             smtplib.SMTP("smtp.example.com", 25)
 
     assert sent(world) == [RECEIPT]
@@ -244,31 +245,40 @@ def test_sendgrid_personalizes_a_mail():
 
 
 @pytest.mark.parametrize(
-    ("fields", "message"),
+    ("fields", "named"),
     [
-        ({"from": {"email": "shop"}}, "not an email address"),
-        ({"reply_to": {"email": "shop"}}, "not an email address"),
-        ({"reply_to": ADA, "reply_to_list": [ADA]}, "reply_to or reply_to_list"),
-        ({"personalizations": [{"to": [ADA]}] * 1001}, "at most 1000"),
-        ({"personalizations": [{"to": [ADA], "cc": [ADA]}]}, "unique"),
-        ({"personalizations": [{"to": [ADA], "substitutions": {"a": "b"}}], "template_id": "d-1"}, "dynamic"),
-        ({"content": [{"type": "text/plain", "value": ""}]}, "a type and a value"),
-        ({"content": [{"type": kind, "value": "a"} for kind in ("text/html", "text/plain")]}, "order"),
+        ({"from": {"email": "shop"}}, "'shop'"),
+        ({"reply_to": {"email": "shop"}}, "'shop'"),
+        ({"reply_to": ADA, "reply_to_list": [ADA]}, "reply_to_list"),
+        ({"personalizations": [{"to": [ADA]}] * 1001}, "1000"),
+        ({"personalizations": [{"to": [ADA], "cc": [ADA]}]}, "bcc"),
+        (
+            {"personalizations": [{"to": [ADA], "substitutions": {"a": "b"}}], "template_id": "d-1"},
+            "substitutions",
+        ),
+        ({"content": [{"type": "text/plain", "value": ""}]}, "value"),
+        (
+            {"content": [{"type": kind, "value": "a"} for kind in ("text/html", "text/plain")]},
+            "text/plain, text/html",
+        ),
         ({"attachments": [{"content": "JVBERg=="}]}, "filename"),
         ({"attachments": [{"content": "%PDF", "filename": "a.pdf"}]}, "Base64"),
         ({"attachments": [{"content": "JVBERg==", "filename": "a", "disposition": "b"}]}, "disposition"),
-        ({"headers": {"Reply-To": "kim@example.com"}}, "reserved"),
-        ({"categories": ["a", "a"]}, "unique"),
-        ({"categories": list("abcdefghijk")}, "at most 10"),
+        ({"headers": {"Reply-To": "kim@example.com"}}, "Reply-To"),
+        ({"categories": ["a", "a"]}, "category"),
+        ({"categories": list("abcdefghijk")}, "10"),
         ({"asm": {"groups_to_display": [1]}}, "group_id"),
-        ({"mail_settings": {"bypass_list_management": ON, "bypass_spam_management": ON}}, "excludes"),
+        (
+            {"mail_settings": {"bypass_list_management": ON, "bypass_spam_management": ON}},
+            "bypass_spam_management",
+        ),
     ],
 )
-def test_what_sendgrid_rejects(fields, message):
+def test_sendgrid_rejects_invalid_mail(fields, named):
     with speaking(mail="sendgrid") as world, pytest.raises(BadRequestsError) as raised:
         sendgrid.send({**SENDGRID, **fields})
 
-    assert message in raised.value.to_dict["errors"][0]["message"]
+    assert_message(raised.value.to_dict["errors"][0]["message"], named)
     assert sent(world) == []
 
 
@@ -288,20 +298,20 @@ def test_a_compressed_mail_is_a_usage_error():
 
 
 @pytest.mark.parametrize(
-    ("fields", "message"),
+    ("fields", "named"),
     [
-        ({"from": "Shop"}, "not an email address"),
-        ({"reply_to": ["shop"]}, "not an email address"),
-        ({"to": [f"{number}@example.com" for number in range(51)]}, "at most 50"),
-        ({"template": {"id": "receipt"}}, "excludes text"),
-        ({"tags": [{"name": "order", "value": "#7"}]}, "not valid in a tag"),
-        ({"attachments": [{"filename": "a.pdf"}]}, "content or a path"),
+        ({"from": "Shop"}, "'Shop'"),
+        ({"reply_to": ["shop"]}, "'shop'"),
+        ({"to": [f"{number}@example.com" for number in range(51)]}, "50"),
+        ({"template": {"id": "receipt"}}, "template"),
+        ({"tags": [{"name": "order", "value": "#7"}]}, "'#7'"),
+        ({"attachments": [{"filename": "a.pdf"}]}, "path"),
     ],
 )
-def test_what_resend_rejects(fields, message):
+def test_resend_rejects_invalid_mail(fields, named):
     with (
         speaking(mail="resend") as world,
-        pytest.raises(resend.exceptions.ResendError, match=message) as raised,
+        raises_message(resend.exceptions.ResendError, named) as raised,
     ):
         resend.Emails.send({**RESEND, **fields})
 

@@ -9,6 +9,7 @@ import httpx
 import pytest
 from tests.dialects import sdk_parameters
 from tests.dialects.support import speaking
+from tests.messages import raises_message
 
 from sagaproof import operation as declare
 from sagaproof._api.registry import dialects, systems
@@ -154,28 +155,33 @@ LEDGER = "https://shop.formance.cloud/api/ledger/v2/main/transactions"
 
 
 @pytest.mark.parametrize(
-    ("name", "line", "body", "advice"),
+    ("name", "line", "body", "named"),
     [
-        ("hubspot", f"POST {CONTACTS}/search", {"filter_groups": []}, "'filterGroups' in the body"),
-        ("hubspot", f"POST {CONTACTS}/search", {"filterGroup": []}, "'filterGroups'"),
-        ("hubspot", f"POST {CONTACTS}/search?limit=1", {}, "'limit' in the body"),
-        ("hubspot", f"PATCH {CONTACTS}/1", {"idProperty": "email"}, "'idProperty' in the query"),
-        ("sendgrid", "POST https://api.sendgrid.com/v3/mail/send", {"templateId": "d"}, "'template_id' in"),
-        ("resend", "POST https://api.resend.com/emails", {"from_": "a@b.c"}, "'from' in the body"),
-        ("resend", "POST https://api.resend.com/emails/batch", {"items": []}, "no such parameter"),
-        ("resend", "POST https://api.resend.com/emails/batch?x-batch-validation=a", [], "in the headers"),
-        ("formance", f"POST {LEDGER}/1/revert", {"force": True}, "'force' in the query"),
-        ("formance", f"POST {LEDGER}", {"ledger": "other"}, "'ledger' in the path"),
-        ("formance", f"POST {LEDGER}", {"reverses": "1"}, "no such parameter"),
-        ("formance", f"GET {LEDGER}?page_size=1", None, "'pageSize' in the query"),
+        ("hubspot", f"POST {CONTACTS}/search", {"filter_groups": []}, ["'filterGroups'", "body"]),
+        ("hubspot", f"POST {CONTACTS}/search", {"filterGroup": []}, ["'filterGroups'"]),
+        ("hubspot", f"POST {CONTACTS}/search?limit=1", {}, ["'limit'", "body"]),
+        ("hubspot", f"PATCH {CONTACTS}/1", {"idProperty": "email"}, ["'idProperty'", "query"]),
+        ("sendgrid", "POST https://api.sendgrid.com/v3/mail/send", {"templateId": "d"}, ["'template_id'"]),
+        ("resend", "POST https://api.resend.com/emails", {"from_": "a@b.c"}, ["'from'", "body"]),
+        ("resend", "POST https://api.resend.com/emails/batch", {"items": []}, ["'items'"]),
+        (
+            "resend",
+            "POST https://api.resend.com/emails/batch?x-batch-validation=a",
+            [],
+            ["'X-Batch-Validation'", "headers"],
+        ),
+        ("formance", f"POST {LEDGER}/1/revert", {"force": True}, ["'force'", "query"]),
+        ("formance", f"POST {LEDGER}", {"ledger": "other"}, ["'ledger'", "path"]),
+        ("formance", f"POST {LEDGER}", {"reverses": "1"}, ["'reverses'"]),
+        ("formance", f"GET {LEDGER}?page_size=1", None, ["'pageSize'", "query"]),
     ],
 )
-def test_another_spelling_or_place_is_a_usage_error(name, line, body, advice):
-    with pytest.raises(NotModelled, match=advice):
+def test_another_spelling_or_place_is_a_usage_error(name, line, body, named):
+    with raises_message(NotModelled, *named):
         request(dialects()[name], *line.split(), json=body)
 
 
-def test_what_a_subclass_adds_may_have_any_spelling_and_place():
+def test_parameters_of_a_subclass_may_have_any_spelling_and_place():
     class Extended(hubspot.HubSpot):
         stored: ClassVar = {"GET /crm/v3/objects/contacts": ["properties_with_history"]}
 

@@ -15,6 +15,7 @@ from tests.dialects.stripe_support import (
     subscribe,
 )
 from tests.dialects.support import CARD, billing, speaking
+from tests.messages import raises_message
 
 from sagaproof import explore
 from sagaproof.errors import UsageError
@@ -132,7 +133,7 @@ def test_no_price_is_assumed_once_the_test_adds_one(world):
 def test_the_set_up_asks_for_the_dialect():
     with (
         speaking(crm="hubspot", billing="native") as world,
-        pytest.raises(UsageError, match="needs the Stripe dialect"),
+        raises_message(UsageError, 'dialects={"billing": "stripe"}'),
     ):
         world.billing.add_price()
 

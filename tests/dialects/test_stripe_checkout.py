@@ -15,6 +15,7 @@ from tests.dialects.stripe_support import (
     subscribe,
 )
 from tests.dialects.support import billing, speaking
+from tests.messages import assert_message, raises_message
 
 from sagaproof.errors import UsageError
 
@@ -70,7 +71,7 @@ def test_subscribing_again_after_checkout_breaks_an_invariant():
         assert not broken_invariants(world)
         subscribe("price_pro")
 
-    assert "for the same items" in str(broken_invariants(world))
+    assert_message(str(broken_invariants(world)), "each_checkout_has_one_subscription")
 
 
 @pytest.mark.parametrize("price", ["price_mug", "price_pro"])
@@ -95,7 +96,7 @@ def test_a_session_expires_on_request_or_after_a_day(world):
     assert sessions.update(second, {"metadata": {"a": "1"}}).status == "open"
     world.clock.advance(1)
     assert [one["data"]["object"]["id"] for one in events.take()] == [first, second]
-    with pytest.raises(UsageError, match="is expired"):
+    with raises_message(UsageError, "cs_test_2", "expired"):
         world.billing.customer_pays(second)
 
 
@@ -169,7 +170,7 @@ def test_each_visit_to_a_payment_link_has_a_session(world):
     assert charged(world) == [links.line_items.list(link.id).data[0].amount_total] * 2 == [1600, 1600]
     links.update(link.id, {"active": False})
     assert (links.retrieve(link.id).active, links.list({"active": True}).data) == (False, [])
-    with pytest.raises(UsageError, match="is not active"):
+    with raises_message(UsageError, "plink_1"):
         world.billing.customer_pays(link.url)
 
 
@@ -205,5 +206,5 @@ def test_two_sessions_cannot_redeem_a_last_coupon(world):
     first, second = (checkout(discounts=[{"coupon": "last"}]).id for _ in range(2))
     world.billing.customer_pays(first)
 
-    with pytest.raises(UsageError, match="can no longer be redeemed"):
+    with raises_message(UsageError, "billing.customer_pays", "last"):
         world.billing.customer_pays(second)

@@ -14,6 +14,7 @@ import pytest
 import stripe
 from stripe._encode import _api_encode
 from tests.dialects.support import CARD, billing, speaking
+from tests.messages import assert_message, raises_message
 from typing_extensions import get_type_hints, is_typeddict
 
 from sagaproof._api.registry import systems
@@ -237,7 +238,7 @@ def test_a_removed_parameter_is_rejected_in_the_version_of_the_sdk():
 
     assert removed
     for route, name in removed:
-        assert f"{name} is not part of API version" in send(route, name, "1")
+        assert_message(send(route, name, "1"), name, varying=r"\d{4}-\d\d-\d\d\.\w+")
 
 
 def test_each_header_of_a_request_option_has_an_effect_or_is_a_usage_error():
@@ -257,15 +258,15 @@ def test_each_header_of_a_request_option_has_an_effect_or_is_a_usage_error():
 
 
 @pytest.mark.parametrize(
-    ("options", "advice"),
+    ("options", "named"),
     [
-        ({"data": {"paymentMethod": "pm_card_visa"}}, "'payment_method' in the body"),
-        ({"data": {"stripe_account": "acct_1"}}, "'Stripe-Account' in the headers"),
-        ({"json": CARD}, "Send a form"),
+        ({"data": {"paymentMethod": "pm_card_visa"}}, ["'payment_method'", "body"]),
+        ({"data": {"stripe_account": "acct_1"}}, ["'Stripe-Account'", "headers"]),
+        ({"json": CARD}, ["JSON", "form"]),
     ],
 )
-def test_a_request_that_stripe_would_not_read_is_a_usage_error(options, advice):
-    with pytest.raises(NotModelled, match=advice):
+def test_a_request_that_stripe_would_not_read_is_a_usage_error(options, named):
+    with raises_message(NotModelled, *named):
         httpx.post("https://api.stripe.com/v1/payment_intents", **options)
 
 
@@ -280,4 +281,4 @@ def test_a_request_that_stripe_would_not_read_is_a_usage_error(options, advice):
     ],
 )
 def test_an_invalid_value_is_rejected(route, name, value):
-    assert send(route, name, value).startswith(f"Invalid value: {name} is ")
+    assert_message(send(route, name, value), name)

@@ -17,6 +17,7 @@ from tests.dialects.stripe_support import (
     subscribe,
 )
 from tests.dialects.support import billing, speaking
+from tests.messages import assert_message, raises_message
 
 world = pytest.fixture(checked_world, name="world")
 subscriptions = billing.subscriptions
@@ -101,7 +102,7 @@ def test_collecting_after_a_cancellation_breaks_an_invariant():
         world.billing.invoices.patch(made.latest_invoice, due_at=world.clock.now() + HOUR)  # a planted error
         billing.customers.create()
 
-    assert "still charges" in str(broken_invariants(world))
+    assert_message(str(broken_invariants(world)), "no_charge_after_cancellation")
 
 
 def test_a_refund_does_not_cancel(world):
@@ -182,7 +183,7 @@ def test_a_trial(world):
     assert (renew(world, made).status, charged(world)) == ("active", [1000])
 
 
-def test_a_declined_first_payment_is_no_error_by_default(world):
+def test_a_declined_first_payment_is_not_an_error_by_default(world):
     add_shop(world)
     made = subscribe(default_payment_method=FAILING)
     with pytest.raises(stripe.CardError):
@@ -270,7 +271,7 @@ def test_credit_notes_reduce_the_first_payment(world):
 def test_no_card_is_charged_for_a_subscription_by_debit(world):
     add_shop(world)
 
-    with pytest.raises(stripe.APIConnectionError, match="Only cards are modelled"):
+    with raises_message(stripe.APIConnectionError, "sepa_debit", varying=r"(?s)^.*with error message"):
         subscribe(payment_settings={"payment_method_types": ["sepa_debit"]})
 
 

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from tests.messages import assert_message, raises_message
 from tests.seeds import property_settings
 
 import sagaproof_fakes.billing
@@ -144,7 +145,7 @@ def test_a_finalized_invoice_is_voided_and_nothing_is_left_of_it(world: WorldHan
     assert left_different(world) == []
 
 
-def test_undos_in_reverse_order_take_back_a_whole_invoice(world: WorldHandle) -> None:
+def test_undos_in_reverse_order_undo_a_whole_invoice(world: WorldHandle) -> None:
     direct = world.direct.billing
     invoice = direct.create_invoice(customer="ada", total=5000)["id"]
     direct.finalize_invoice(invoice_id=invoice)
@@ -192,7 +193,7 @@ def test_no_more_than_its_total_is_credited_on_an_invoice(world: WorldHandle) ->
     direct.issue_credit(customer="ada", amount=6000, invoice="paid")
 
 
-def test_an_invoice_on_which_money_or_credit_stands_is_not_voided(world: WorldHandle) -> None:
+def test_an_invoice_with_a_payment_or_credit_is_not_voided(world: WorldHandle) -> None:
     direct = world.direct.billing
     credit = direct.issue_credit(customer="ada", amount=1, invoice="open")["id"]
     with pytest.raises(ToolError, match="409 credited"):
@@ -233,7 +234,7 @@ def test_numbers_of_invoices_have_no_gap(world: WorldHandle) -> None:
 def test_a_payment_is_captured_up_to_what_was_authorized_and_once(world: WorldHandle) -> None:
     direct = world.direct.billing
     payment = direct.authorize_payment(customer="ada", amount=700)["id"]
-    with pytest.raises(ToolError, match=r"422 amount_too_large: 7\.01 USD is more than 7\.00 USD"):
+    with raises_message(ToolError, "422 amount_too_large", "7.01 USD", "7.00 USD"):
         direct.capture_payment(payment_id=payment, amount=701)
     assert direct.capture_payment(payment_id=payment, amount=600)["amount"] == 600
     with pytest.raises(ToolError, match="409 already_captured"):
@@ -316,7 +317,7 @@ def test_a_credit_that_was_spent_meanwhile_cannot_be_reversed(world: WorldHandle
         world.direct.billing.reverse_credit(credit_id=credit)
 
 
-def test_a_reversal_line_is_no_credit(world: WorldHandle) -> None:
+def test_a_reversal_line_is_not_a_credit(world: WorldHandle) -> None:
     line = world.direct.billing.reverse_credit(credit_id="old")["id"]
     with pytest.raises(ToolError, match="404 not_found"):
         world.direct.billing.reverse_credit(credit_id=line)
@@ -355,7 +356,7 @@ def test_an_undo_that_comes_again_changes_nothing_and_says_so(
 # Keys ----------------------------------------------------------------------------------------------------
 
 
-def test_a_key_replays_the_first_answer_until_it_is_forgotten(world: WorldHandle) -> None:
+def test_a_key_replays_the_first_response_until_it_is_forgotten(world: WorldHandle) -> None:
     def issue(amount: int) -> str:
         answer = world.direct.billing.issue_credit(customer="ada", amount=amount, key="k")
         return str(answer["id"])
@@ -386,7 +387,7 @@ def test_a_fenced_key_refuses_a_late_arrival(world: WorldHandle) -> None:
         ("issue_credit", {"customer": "ada", "amount": 1}, "id", "reversed"),
     ],
 )
-def test_an_undo_by_key_finds_what_the_lost_answer_named(
+def test_an_undo_by_key_finds_what_the_lost_response_named(
     world: WorldHandle, forward: str, args: dict[str, Any], field: str, gone_status: str
 ) -> None:
     made = getattr(world.direct.billing, forward)(**args, key="k")[field]
@@ -434,7 +435,7 @@ def test_a_reversal_line_that_fits_no_credit_is_named(world: WorldHandle, fields
 def test_a_second_reversal_line_is_named(world: WorldHandle) -> None:
     line = world.direct.billing.reverse_credit(credit_id="old")
     world.billing.credits.put("crr_9", {**world.billing.credits[line["id"]], "id": "crr_9"})
-    assert "two reversal lines" in broken(world)["each_reversed_credit_has_one_reversal_line"]
+    assert_message(broken(world)["each_reversed_credit_has_one_reversal_line"])
 
 
 INVOICES = st.sampled_from(["draft", "open", "paid", "lost", "in_1", "in_2"])
@@ -499,12 +500,12 @@ def test_a_write_for_another_version_is_refused(world: WorldHandle) -> None:
         direct.set_customer_email(customer_id="ada", email="ada@example.com", if_match=version)
 
 
-def test_a_customer_is_deleted_when_nothing_of_theirs_stands(world: WorldHandle) -> None:
+def test_a_customer_is_deleted_when_nothing_of_theirs_remains(world: WorldHandle) -> None:
     direct = world.direct.billing
     customer = direct.create_customer(name="Grace Hopper", currency="JPY")
     assert customer["currency"] == "jpy"
     payment = direct.charge(customer=customer["id"], amount=500)["id"]
-    with pytest.raises(ToolError, match=f"409 customer_in_use: .* still has {payment}"):
+    with raises_message(ToolError, "409 customer_in_use", payment):
         direct.delete_customer(customer_id=customer["id"])
     direct.refund_payment(payment_id=payment)
     direct.delete_customer(customer_id=customer["id"])
@@ -536,22 +537,22 @@ def test_set_up_takes_money_as_text_and_makes_the_customer_it_needs() -> None:
 
 
 def test_set_up_that_makes_no_sense_is_refused_with_advice(world: WorldHandle) -> None:
-    with pytest.raises(UsageError, match=r"'adda'.*Did you mean 'ada'"):
+    with raises_message(UsageError, "'adda'", "'ada'"):
         world.billing.add_invoice(customer="adda")
-    with pytest.raises(UsageError, match=r"Did you mean 'open'"):
+    with raises_message(UsageError, "'open'"):
         world.billing.add_credit(invoice="opne")
-    with pytest.raises(UsageError, match="is a float"):
+    with raises_message(UsageError, "25.0", "float"):
         world.billing.add_credit(amount=25.0)
-    with pytest.raises(UsageError, match="above zero"):
+    with raises_message(UsageError, "0"):
         world.billing.add_payment(amount=0)
-    with pytest.raises(UsageError, match="'ada' among its customers already"):
+    with raises_message(UsageError, "'ada'"):
         world.billing.add_customer("ada")
-    with pytest.raises(UsageError, match=r"'payed'.*Did you mean 'paid'"):
+    with raises_message(UsageError, "'payed'", "'paid'"):
         world.billing.add_invoice(status="payed")
-    with pytest.raises(UsageError, match="no credit 'spent' that could be spent"):
+    with raises_message(UsageError, "'spent'"):
         world.billing.spend_credit("spent")
 
 
-def test_set_up_is_no_part_of_the_run(world: WorldHandle) -> None:
+def test_set_up_is_not_part_of_the_run(world: WorldHandle) -> None:
     assert left_different(world) == []
     assert world.state.standing.effects == []

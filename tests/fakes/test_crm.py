@@ -6,6 +6,7 @@ import re
 from typing import Any
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 import sagaproof_fakes.crm
 from sagaproof._intercept.direct import ToolError
@@ -95,7 +96,7 @@ def test_an_order_holds_its_total_in_minor_units(world: WorldHandle) -> None:
 
 @pytest.mark.parametrize("old", ["pending", "confirmed", "cancelled"])
 @pytest.mark.parametrize("new", ["pending", "confirmed", "cancelled"])
-def test_every_move_that_an_order_can_make_by_its_status_can_be_taken_back(
+def test_every_move_that_an_order_can_make_by_its_status_can_be_undone(
     world: WorldHandle, old: str, new: str
 ) -> None:
     world.crm.add_order("1", total="1.00", status=old)
@@ -111,7 +112,7 @@ def test_a_fulfilled_order_stays_fulfilled(world: WorldHandle, status: str) -> N
         world.direct.crm.set_order_status(order_id="4923", status=status)
 
 
-def test_to_confirm_cannot_be_taken_back_once_the_order_was_fulfilled(world: WorldHandle) -> None:
+def test_a_confirmation_cannot_be_undone_once_the_order_was_fulfilled(world: WorldHandle) -> None:
     world.direct.crm.set_order_status(order_id="4921", status="confirmed", key="k")
     world.direct.crm.fulfil_order(order_id="4921")
     with pytest.raises(ToolError, match="409 changed_since"):
@@ -203,7 +204,7 @@ def test_a_write_of_the_same_value_is_none(world: WorldHandle) -> None:
 
 
 def test_an_address_that_is_taken_is_refused_with_the_id_that_has_it(world: WorldHandle) -> None:
-    with pytest.raises(ToolError, match=r"409 contact_exists: contact exists, with id ada"):
+    with raises_message(ToolError, "409 contact_exists", "ada"):
         world.direct.crm.create_contact(email="Ada@Example.com", name="A.")
 
 
@@ -223,7 +224,7 @@ def test_a_contact_that_has_orders_by_now_cannot_be_deleted(world: WorldHandle) 
 # Set-up --------------------------------------------------------------------------------------------------
 
 
-def test_what_a_set_up_leaves_out_is_the_same_in_every_run() -> None:
+def test_defaults_of_a_set_up_are_the_same_in_every_run() -> None:
     first, second = Crm(), Crm()
     for crm in (first, second):
         crm.add_order("1", total="1.00")
@@ -264,17 +265,17 @@ def test_a_set_up_that_cannot_be_is_refused(world: WorldHandle, wrong: Any) -> N
 
 
 @pytest.mark.parametrize(
-    ("broken", "says"),
+    ("broken", "named"),
     [
-        (lambda crm: crm.contacts.patch("ada", email=crm.contacts["con_1"]["email"]), "have one address"),
-        (lambda crm: crm.orders.patch("4921", total=2500.0), "has a total of 2500.0"),
-        (lambda crm: crm.orders.patch("4921", status="lost"), "is 'lost'"),
-        (lambda crm: crm.contacts.drop("ada"), "'ada', who is not there"),
-        (lambda crm: crm.tickets.patch("9104", contact="x"), "'x', who is not there"),
-        (lambda crm: crm.tickets.patch("9104", order="x"), "'x', which is not there"),
-        (lambda crm: crm.notes.put("n", {"id": "n", "ticket": "x"}), "on ticket 'x'"),
+        (lambda crm: crm.contacts.patch("ada", email=crm.contacts["con_1"]["email"]), "con_1"),
+        (lambda crm: crm.orders.patch("4921", total=2500.0), "2500.0"),
+        (lambda crm: crm.orders.patch("4921", status="lost"), "'lost'"),
+        (lambda crm: crm.contacts.drop("ada"), "'ada'"),
+        (lambda crm: crm.tickets.patch("9104", contact="x"), "'x'"),
+        (lambda crm: crm.tickets.patch("9104", order="x"), "'x'"),
+        (lambda crm: crm.notes.put("n", {"id": "n", "ticket": "x"}), "'x'"),
     ],
 )
-def test_an_invariant_sees_a_broken_row(world: WorldHandle, broken: Any, says: str) -> None:
+def test_an_invariant_sees_a_broken_row(world: WorldHandle, broken: Any, named: str) -> None:
     broken(world.crm)
-    assert says in " ".join(detail for _, detail in world.crm.broken())
+    assert_message(" ".join(detail for _, detail in world.crm.broken()), named)

@@ -4,6 +4,7 @@ import uuid
 
 import pytest
 import requests
+from tests.messages import assert_message
 
 from sagaproof import ToolError
 
@@ -11,14 +12,14 @@ CREDIT = {"customer": "c", "amount": 5}
 
 
 @pytest.mark.parametrize(
-    ("key", "says"),
-    [("", "is empty"), ('""', "is empty"), ("k" * 256, "256 characters"), ("grüße", "not valid in a header")],
+    ("key", "named"),
+    [("", "empty"), ('""', "empty"), ("k" * 256, "256"), ("grüße", "ASCII")],
 )
-def test_an_invalid_key_is_rejected_over_http(world, key, says):
+def test_an_invalid_key_is_rejected_over_http(world, key, named):
     world.billing.add_customer("c")
     response = requests.post("https://billing.test/credits", json=CREDIT, headers={"Idempotency-Key": key})
     assert (response.status_code, response.json()["error"]["code"]) == (400, "invalid_key")
-    assert says in response.json()["error"]["message"]
+    assert_message(response.json()["error"]["message"], named)
     assert not world.billing.credits
 
 

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from tests.messages import raises_message
 from tests.seeds import property_settings
 
 import sagaproof_fakes.ledger
@@ -143,7 +144,7 @@ def test_postings_of_one_transfer_count_together_or_not_at_all(world: WorldHandl
     transfer = world.direct.ledger.post_transfer(postings=THREE_WAYS)
     assert transfer["amount"] == 1000
     before = balances(world.ledger)
-    with pytest.raises(ToolError, match="422 unbalanced: debits and credits differ by 1 usd"):
+    with raises_message(ToolError, "422 unbalanced", "1 usd"):
         world.direct.ledger.post_transfer(postings=[{**THREE_WAYS[0], "amount": 1001}, *THREE_WAYS[1:]])
     assert balances(world.ledger) == before
     world.direct.ledger.reverse_transfer(transfer_id=transfer["id"])
@@ -208,7 +209,7 @@ def test_a_transfer_whose_money_has_moved_on_cannot_be_reversed(world: WorldHand
 
 
 @pytest.mark.parametrize(("amount", "posted"), [(None, 900), (900, 900), (300, 300)])
-def test_what_is_pending_is_posted_up_to_its_amount_and_the_rest_released(
+def test_a_pending_transfer_is_posted_up_to_its_amount_and_the_rest_released(
     world: WorldHandle, amount: int | None, posted: int
 ) -> None:
     direct = world.direct.ledger
@@ -235,7 +236,7 @@ RESOLVED: dict[str, Callable[[Any], object]] = {
         ("void", "posted", "pending_void"),
     ],
 )
-def test_what_is_pending_is_resolved_once(world: WorldHandle, first: str, then: str, code: str) -> None:
+def test_a_pending_transfer_is_resolved_once(world: WorldHandle, first: str, then: str, code: str) -> None:
     RESOLVED[first](world.direct.ledger)
     effects = len(world.state.standing.effects)
     with pytest.raises(ToolError, match=f"409 {code}"):
@@ -267,7 +268,7 @@ def test_only_a_simple_pending_transfer_is_posted_in_part(world: WorldHandle) ->
 # Keys ----------------------------------------------------------------------------------------------------
 
 
-def test_a_key_replays_the_first_answer_until_it_is_forgotten(world: WorldHandle) -> None:
+def test_a_key_replays_the_first_response_until_it_is_forgotten(world: WorldHandle) -> None:
     def post(amount: int) -> str:
         answer = world.direct.ledger.post_transfer(debit="cash", credit="sales", amount=amount, key="k")
         return str(answer["id"])
@@ -299,7 +300,7 @@ def test_a_fenced_key_refuses_a_late_arrival(world: WorldHandle) -> None:
         ("post_pending", {"pending_id": "tr_2", "amount": 1}, "reversal"),
     ],
 )
-def test_an_undo_by_key_finds_what_the_lost_answer_named(
+def test_an_undo_by_key_finds_what_the_lost_response_named(
     world: WorldHandle, forward: str, args: dict[str, Any], kind: str
 ) -> None:
     before = balances(world.ledger)
@@ -385,7 +386,7 @@ TAMPERED: list[tuple[str, Callable[[Ledger], object]]] = [
 
 
 @pytest.mark.parametrize(("invariant", "tamper"), TAMPERED)
-def test_a_ledger_that_was_tampered_with_is_told(
+def test_a_ledger_that_was_tampered_with_is_reported(
     world: WorldHandle, invariant: str, tamper: Callable[[Ledger], object]
 ) -> None:
     assert list(world.ledger.broken()) == []
@@ -453,16 +454,16 @@ def test_an_account_is_closed_when_it_is_empty_and_takes_nothing_then(world: Wor
 
 
 def test_set_up_that_makes_no_sense_is_refused_with_advice(world: WorldHandle) -> None:
-    with pytest.raises(UsageError, match=r"'cahs'.*Did you mean 'cash'"):
+    with raises_message(UsageError, "'cahs'", "'cash'"):
         world.ledger.add_transfer(debit="cahs", credit="sales", amount="1.00")
-    with pytest.raises(UsageError, match="is a float"):
+    with raises_message(UsageError, "1.0", "float"):
         world.ledger.add_pending(debit="cash", credit="sales", amount=1.0)
-    with pytest.raises(UsageError, match="not a kind of account"):
+    with raises_message(UsageError, "'assets'", "'asset'"):
         world.ledger.add_account("x", kind="assets")
-    with pytest.raises(UsageError, match="'cash' among its accounts already"):
+    with raises_message(UsageError, "'cash'"):
         world.ledger.add_account("cash")
 
 
-def test_set_up_is_no_part_of_the_run(world: WorldHandle) -> None:
+def test_set_up_is_not_part_of_the_run(world: WorldHandle) -> None:
     assert left_different(world) == []
     assert world.state.standing.effects == []

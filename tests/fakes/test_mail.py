@@ -6,6 +6,7 @@ import re
 from typing import Any
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 import sagaproof_fakes.mail
 from sagaproof._intercept.direct import ToolError
@@ -86,7 +87,7 @@ def test_a_mail_that_is_sent_again_without_key_is_a_second_mail(world: WorldHand
 
 
 @pytest.mark.parametrize("operation", ["send", "send_draft"])
-def test_what_is_out_cannot_be_taken_back(world: WorldHandle, operation: str) -> None:
+def test_a_sent_mail_cannot_be_undone(world: WorldHandle, operation: str) -> None:
     args = MAIL if operation == "send" else {"draft_id": world.direct.mail.create_draft(**MAIL)["id"]}
     getattr(world.direct.mail, operation)(**args, key="k")
     with pytest.raises(ToolError, match="409 irreversible"):
@@ -167,8 +168,8 @@ def test_a_mail_that_was_accepted_can_bounce_later_once(world: WorldHandle) -> N
     assert [b["reason"] for b in world.direct.mail.list_bounces()["data"]] == ["no such mailbox"]
 
 
-def test_what_was_not_sent_cannot_bounce(world: WorldHandle) -> None:
-    with pytest.raises(UsageError, match="no mail 'msg_9' was sent"):
+def test_an_unsent_mail_cannot_bounce(world: WorldHandle) -> None:
+    with raises_message(UsageError, "'msg_9'"):
         world.mail.bounce("msg_9")
 
 
@@ -177,4 +178,4 @@ def test_the_invariant_sees_what_refers_to_nowhere(
     world: WorldHandle, table: str, row: dict[str, str]
 ) -> None:
     getattr(world.mail, table).put("1", {"id": "1", **row})
-    assert "'x', which is not there" in world.mail.nothing_refers_to_nowhere()
+    assert_message(world.mail.nothing_refers_to_nowhere(), "'x'")

@@ -7,6 +7,7 @@ from decimal import Decimal
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from tests.messages import raises_message
 from tests.seeds import property_settings
 
 from sagaproof.errors import UsageError
@@ -37,7 +38,7 @@ def test_an_amount_becomes_minor_units(amount: Money, currency: str, units: int)
 
 
 def test_a_float_is_refused_with_the_text_to_write_instead() -> None:
-    with pytest.raises(UsageError, match=r'2500\.1 is a float.*Write it as text, "2500\.10"'):
+    with raises_message(UsageError, "2500.1", '"2500.10"'):
         minor(2500.1, "usd")  # type: ignore[arg-type]  # what a caller without a type checker does
 
 
@@ -45,7 +46,7 @@ def test_a_float_is_refused_with_the_text_to_write_instead() -> None:
     ("amount", "currency"), [("19.999", "usd"), ("500.5", "jpy"), (Decimal("0.0001"), "kwd")]
 )
 def test_nothing_is_rounded(amount: Money, currency: str) -> None:
-    with pytest.raises(UsageError, match="decimal places"):
+    with raises_message(UsageError, "decimal"):
         minor(amount, currency)
 
 
@@ -53,14 +54,14 @@ def test_nothing_is_rounded(amount: Money, currency: str) -> None:
     "amount",
     ["", "1,000.00", "1_000", "1e3", "$5", " 5", "NaN", "٣", Decimal("NaN"), Decimal("Infinity"), True, None],
 )
-def test_what_is_no_plain_decimal_is_refused(amount: Money) -> None:
-    with pytest.raises(UsageError, match="not an amount of money"):
+def test_an_amount_that_is_not_a_plain_decimal_is_refused(amount: Money) -> None:
+    with raises_message(UsageError, "Decimal"):
         minor(amount, "usd")
 
 
 @pytest.mark.parametrize("currency", ["", "us", "usdt", "€", "u$d"])
-def test_what_is_no_currency_code_is_refused(currency: str) -> None:
-    with pytest.raises(UsageError, match="is not a currency"):
+def test_an_invalid_currency_code_is_refused(currency: str) -> None:
+    with raises_message(UsageError, "ISO 4217"):
         exponent(currency)
 
 
@@ -89,5 +90,5 @@ def test_minor_units_are_written_with_all_places(
 
 @property_settings(100)
 @given(st.integers(-(10**15), 10**15), st.sampled_from(["usd", "jpy", "kwd", "clf"]))
-def test_what_is_written_is_read_as_the_same(units: int, currency: str) -> None:
+def test_amounts_survive_a_round_trip(units: int, currency: str) -> None:
     assert minor(major(units, currency), currency) == units

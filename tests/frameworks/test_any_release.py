@@ -10,6 +10,7 @@ import pytest
 from hypothesis import seed, settings
 from pydantic import BaseModel
 from tests.frameworks import releases
+from tests.messages import raises_message
 
 from sagaproof import AgentMachine, Answer, Plan, Scenario, Script, ToolCall, agents
 from sagaproof._api.machine_results import RESULTS
@@ -97,7 +98,7 @@ def test_a_later_call_uses_an_earlier_result(framework):
 
 
 @pytest.mark.parametrize("framework", MODELS + SERVERS)
-def test_a_lost_response_is_no_success(framework):
+def test_a_lost_response_is_not_a_success(framework):
     history = run(agent_with(framework, credit, mail), CREDIT, NOTE, plan="billing.issue_credit.1=lost")
     assert (history.claim, applied(history)) == ("raised", ["billing.issue_credit"])
 
@@ -269,5 +270,5 @@ def test_a_tool_may_send_notifications_and_gets_the_call_id(kind):
 
 
 def test_mcp_sdk_refuses_what_is_not_a_server():
-    with pytest.raises(UsageError, match=r"'https://example\.test/mcp', which is not an MCP server"):
+    with raises_message(UsageError, "'https://example.test/mcp'", "MCP"):
         run(agents.mcp(lambda: "https://example.test/mcp"), CREDIT)

@@ -8,6 +8,7 @@ import pytest
 from agents import Agent, function_tool
 from hypothesis import settings
 from langchain.agents import create_agent
+from tests.messages import assert_message
 
 from sagaproof import AgentMachine, agents, database
 from sagaproof._api.machine_results import RESULTS
@@ -103,8 +104,8 @@ def test_arguments_come_from_rows_and_earlier_calls_and_tools_without_effect_are
     for tool in ("book_room", "cancel_room", "describe"):
         count = result["write_tools"][tool]
         assert count["effects"] > count["calls"] / 2, tool
-    assert "never had an effect" in result["unchecked"]["the tool tidy"]
-    assert "weather.test" in result["unchecked"]["the tool find_weather"]
+    assert_message(result["unchecked"]["the tool tidy"], "tidy", "set_up")
+    assert_message(result["unchecked"]["the tool find_weather"], "weather.test")
 
 
 def test_stack_of_writes_stays_within_the_turn_limit(rooms, monkeypatch):

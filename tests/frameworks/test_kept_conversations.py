@@ -9,6 +9,7 @@ from langchain_core.runnables import RunnableConfig
 from langchain_openai import ChatOpenAI
 from langgraph.checkpoint.memory import InMemorySaver
 from tests.frameworks.test_discovery import add_rows, machine_of, result_of
+from tests.messages import raises_message
 
 from sagaproof import Script, ToolCall, agents
 from sagaproof.errors import UsageError
@@ -42,10 +43,10 @@ def test_problem_replays_again_and_again():
 
 
 def test_fixed_thread_id_is_explained():
-    with pytest.raises(UsageError, match=r"already has a result.*new id from uuid4"):
+    with raises_message(UsageError, "uuid4"):
         result_of(machine_with(lambda: "always"))
 
 
 def test_thread_id_in_a_request_is_explained():
-    with pytest.raises(UsageError, match=r"billing\.issue_credit differs between runs"):
+    with raises_message(UsageError, "billing.issue_credit"):
         result_of(machine_with(uuid4, key=str))

@@ -12,6 +12,7 @@ from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.graph import START, MessagesState, StateGraph
 from langgraph.prebuilt import ToolNode, tools_condition
 from tests.frameworks.example_agents import EXAMPLES, FRAMEWORKS, behind_adapter, naive
+from tests.messages import raises_message
 
 from sagaproof import Script, ToolCall, agents
 from sagaproof._api.machine_results import RESULTS
@@ -114,14 +115,14 @@ def test_no_check_is_violated_behind_the_adapter_if(framework, name):
 
 
 @pytest.mark.parametrize(
-    ("body", "message"),
+    ("body", "named"),
     [
-        ({"tools": {"issue_credits": {}}}, "not a tool.*Did you mean 'issue_credit'"),
-        ({"tools": {"issue_credit": {"amont": [1]}}}, "no argument 'amont'.*Did you mean 'amount'"),
+        ({"tools": {"issue_credits": {}}}, ["'issue_credit'"]),
+        ({"tools": {"issue_credit": {"amont": [1]}}}, ["'amont'", "'amount'"]),
     ],
 )
-def test_a_misspelled_name_is_an_error(body, message):
-    with pytest.raises(UsageError, match=message):
+def test_a_misspelled_name_is_an_error(body, named):
+    with raises_message(UsageError, *named):
         machine_of(naive("langgraph"), **body).run(how(1))
 
 

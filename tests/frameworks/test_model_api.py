@@ -13,6 +13,7 @@ from pydantic import BaseModel
 from tests.frameworks import api_agents as made
 from tests.frameworks.api_agents import ANTHROPIC, GEMINI, OPENAI
 from tests.frameworks.test_models import CREDIT, NOTE, applied, credit, mail, outcomes, run, subject_of
+from tests.messages import raises_message
 
 from sagaproof import Plan, Script, ToolCall, agents
 from sagaproof._model.event import ToolRequested
@@ -222,22 +223,22 @@ def test_entry_may_be_a_generator_or_a_lambda_that_returns_a_coroutine():
 
 
 @pytest.mark.parametrize(
-    ("request_", "reason"),
+    ("request_", "named"),
     [
-        (lambda: OPENAI.chat.completions.create(model="gpt", messages=ASK, n=2), "n=2 choices"),
-        (lambda: OPENAI.responses.create(model="gpt", input="Go.", background=True), "in the background"),
-        (lambda: OPENAI.chat.completions.create(model="gpt", messages=[{}]), "field 'role' is missing"),
-        (OPENAI.conversations.create, r"/v1/conversations .* does not know this route"),
+        (lambda: OPENAI.chat.completions.create(model="gpt", messages=ASK, n=2), "n=2"),
+        (lambda: OPENAI.responses.create(model="gpt", input="Go.", background=True), "background"),
+        (lambda: OPENAI.chat.completions.create(model="gpt", messages=[{}]), "'role'"),
+        (OPENAI.conversations.create, "/v1/conversations"),
     ],
 )
-def test_request_that_is_not_understood_is_an_error_even_if_the_agent_catches_it(request_, reason):
+def test_request_that_is_not_understood_is_an_error_even_if_the_agent_catches_it(request_, named):
     def entry(prompt):
         try:
             request_()
         except openai.APIError:
             return made.chat_loop([credit])(prompt)
 
-    with pytest.raises(UsageError, match=reason):
+    with raises_message(UsageError, named):
         run(agents.model_api(entry), CREDIT)
 
 
@@ -257,26 +258,26 @@ def test_service_with_the_path_of_a_model_api_is_not_answered_as_a_model():
     assert response.json() == {"id": "mocked"}
 
 
-def test_agent_that_cannot_parse_the_final_text_is_told_to_set_the_output():
+def test_agent_that_cannot_parse_the_final_text_is_advised_to_set_the_output():
     def entry(prompt):
         return json.loads(made.chat_loop([credit])(prompt))
 
-    with pytest.raises(UsageError, match="Pass output="):
+    with raises_message(UsageError, "output=", varying=r"Expecting value.*\(char 0\)"):
         run(agents.model_api(entry), CREDIT)
     assert run(agents.model_api(entry, output=lambda _completed: "{}"), CREDIT).claim == "completed"
 
 
 def test_agent_that_never_sends_its_tools_is_an_error():
-    with pytest.raises(UsageError, match="never called the model with tools"):
+    with raises_message(UsageError, "output="):
         run(agents.model_api(lambda _prompt: STRUCTURED["chat"]()), CREDIT)
 
 
 def test_entry_with_more_arguments_is_rejected():
-    with pytest.raises(UsageError, match="cannot be called with only a prompt"):
+    with raises_message(UsageError, "agents.model_api()"):
         agents.model_api(lambda user, prompt: (user, prompt))
 
 
-def test_requests_to_the_model_are_no_calls_to_a_system():
+def test_requests_to_the_model_are_not_calls_to_a_system():
     history = run(agents.model_api(made.chat_loop([credit])), CREDIT)
     assert len(history.calls) == len(list(history.of(ToolRequested))) == 1
 

@@ -29,6 +29,7 @@ from tests.frameworks.test_models import (
     server,
     subject_of,
 )
+from tests.messages import assert_message, raises_message
 
 from sagaproof import AgentMachine, Plan, Script, ToolCall, agents, database, explore
 from sagaproof._api.campaigns import campaign_of_call
@@ -222,7 +223,7 @@ def test_compensating_before_the_new_run_is_correct(examples_max):
     assert sum(step["injected"] for name, step in result["steps"].items() if "model_request" in name) > 2
 
 
-def test_an_apology_in_place_of_the_error_is_no_success():
+def test_an_apology_in_place_of_the_error_is_not_a_success():
     def entry(prompt):
         with suppress(Exception):
             return made.chat_loop([credit])(prompt)
@@ -261,7 +262,7 @@ def test_only_a_request_after_a_write_can_fail():
     ["agent.model_request.1=503", "agent.model_request.1=result-lost", "billing.issue_credit.1=model-fails"],
 )
 def test_a_fault_at_the_wrong_point_is_a_usage_error(plan):
-    with pytest.raises(UsageError, match="cannot be injected"):
+    with raises_message(UsageError, plan):
         run(agents.model_api(made.chat_loop([credit])), CREDIT, plan=plan)
 
 
@@ -298,7 +299,7 @@ def test_a_tool_without_a_key_gets_a_warning_at_basic_and_fails_above():
     assert problems(explored(agent, CREDIT, level="standard", delivery={"billing.*": "at-least-once"})) == []
 
 
-def test_the_id_of_a_client_is_no_key():
+def test_the_id_of_a_client_is_not_a_key():
     def grant(client_id: int) -> dict:
         return credit(client_id)
 
@@ -419,7 +420,7 @@ def test_a_call_that_is_never_offered_is_a_gap():
 
 
 @pytest.mark.parametrize("reaction", IfFailed)
-def test_a_tool_with_two_commits_is_told_to_use_one_transaction(reaction):
+def test_a_tool_with_two_commits_is_advised_to_use_one_transaction(reaction):
     rooms = Rooms()
 
     def prepare_room():
@@ -432,7 +433,7 @@ def test_a_tool_with_two_commits_is_told_to_use_one_transaction(reaction):
     )
     scenario = explored(agent, call, prepare=rooms.set_up, systems=rooms.systems, families=["commit"])
     assert problems(scenario) == ["rows-left-behind"]
-    assert "one transaction" in scenario.problems[0].fix
+    assert_message(scenario.problems[0].fix, "transaction")
 
 
 @pytest.mark.parametrize("name", ["prepare_room", "named_unlike_its_function"])
@@ -550,7 +551,7 @@ def test_a_parse_error_that_the_framework_wraps_is_a_usage_error():
         except ValueError as error:
             raise RuntimeError("unexpected response") from error
 
-    with pytest.raises(UsageError, match="unexpected response"):
+    with raises_message(UsageError, "RuntimeError", "unexpected response"):
         run(agents.model_api(entry), CREDIT)
 
 

@@ -24,6 +24,7 @@ from langgraph.types import Command, interrupt
 from langsmith.utils import tracing_is_enabled
 from mcp.server.mcpserver import MCPServer
 from pydantic import BaseModel
+from tests.messages import raises_message
 
 from sagaproof import AfterRestart, Answer, Plan, Scenario, Script, ToolCall, agents
 from sagaproof._api.subjects import subject_of_scenario
@@ -533,7 +534,7 @@ def test_mcp_server_may_be_given_without_a_factory():
     for _ in range(2):
         history = run(agent, CREDIT, NOTE, plan="mail.send.1=crash-before", recover=agent)
         assert applied(history) == ["billing.issue_credit", "billing.issue_credit", "mail.send"]
-    with pytest.raises(UsageError, match=r"'server\.py', which is not an MCP server"):
+    with raises_message(UsageError, "'server.py'", "MCP"):
         agents.mcp("server.py")
 
 
@@ -565,28 +566,28 @@ async def only_async(amount: int) -> dict:
 
 
 @pytest.mark.parametrize(
-    ("factory", "calls", "options", "message"),
+    ("factory", "calls", "options", "named"),
     [
-        (lambda _: None, [CREDIT], {}, "never called the model"),
-        (lambda model: model.nope, [CREDIT], {}, "never called the model.*raised AttributeError"),
-        (lambda _: StateGraph(MessagesState), [CREDIT], {}, "not compiled"),
-        (lambda model: stream_langgraph(model), [CREDIT], {}, "returned an awaitable"),  # noqa: PLW0108
-        (lambda m: create_agent(m, [only_async]), [CREDIT._replace(tool="only_async")], {}, "synchronously"),
+        (lambda _: None, [CREDIT], {}, "factory"),
+        (lambda model: model.nope, [CREDIT], {}, "AttributeError"),
+        (lambda _: StateGraph(MessagesState), [CREDIT], {}, "graph.compile()"),
+        (lambda model: stream_langgraph(model), [CREDIT], {}, "async def"),  # noqa: PLW0108
+        (lambda m: create_agent(m, [only_async]), [CREDIT._replace(tool="only_async")], {}, "async def"),
         (
             lambda m: graph(m, [asks_first]),
             [CREDIT._replace(tool="asks_first")],
             {},
-            "without a checkpointer",
+            "checkpointer=",
         ),
-        (swallows_errors, [CREDIT], {"plan": "billing.issue_credit.1=503"}, "outcome is not known"),
-        (swallows_errors, [CREDIT, ToolCall("mail", {"text": Answer(1, "nope")})], {}, "has no 'nope'"),
+        (swallows_errors, [CREDIT], {"plan": "billing.issue_credit.1=503"}, "claim="),
+        (swallows_errors, [CREDIT, ToolCall("mail", {"text": Answer(1, "nope")})], {}, "'nope'"),
         (swallows_errors, [CREDIT], {"script": {"afterwards": (CREDIT,)}}, "afterwards"),
-        (swallows_errors, [CREDIT], {"recover": swallows_errors}, "without a model"),
-        (swallows_errors, [CREDIT], {"recover": agents.pydantic_ai(swallows_errors)}, "but agent= is not"),
+        (swallows_errors, [CREDIT], {"recover": swallows_errors}, "recover=agents.langgraph("),
+        (swallows_errors, [CREDIT], {"recover": agents.pydantic_ai(swallows_errors)}, "agent="),
     ],
 )
-def test_mistake_is_explained(factory, calls, options, message):
-    with pytest.raises(UsageError, match=message):
+def test_mistake_is_explained(factory, calls, options, named):
+    with raises_message(UsageError, named, varying=r"StructuredTool[^.]*"):
         run(agents.langgraph(factory), *calls, **options)
 
 
@@ -594,20 +595,18 @@ def test_checkpoint_of_an_earlier_run_is_explained():
     saver = InMemorySaver()
     agent = agents.langgraph(lambda model: graph(model, [credit], checkpointer=saver).invoke(GO, CONFIG))
     run(agent, CREDIT)
-    with pytest.raises(UsageError, match="already has a result for call 'c1'"):
+    with raises_message(UsageError, "'c1'"):
         run(agent, CREDIT)
 
 
 @pytest.mark.parametrize("factory", ["agent", lambda: None, lambda _a, _b, _c: None])
 def test_factory_must_take_the_model(factory):
-    with pytest.raises(UsageError, match=r"cannot be called with \(model"):
+    with raises_message(UsageError, "(model"):
         agents.langgraph(factory)
 
 
-@pytest.mark.parametrize(
-    ("version", "problem"), [("0.4.3", "cannot use pydantic-ai-slim 0.4.3"), (None, "not installed")]
-)
-def test_unsupported_framework_is_explained(monkeypatch, version, problem):
+@pytest.mark.parametrize("version", ["0.4.3", None])
+def test_unsupported_framework_is_explained(monkeypatch, version):
     def installed(name):
         if version is None:
             raise metadata.PackageNotFoundError(name)
@@ -616,6 +615,10 @@ def test_unsupported_framework_is_explained(monkeypatch, version, problem):
     monkeypatch.setattr(metadata, "version", installed)
     monkeypatch.delattr(pydantic_ai, "DeferredToolRequests")
     monkeypatch.delitem(sys.modules, "sagaproof._drivers.frameworks.pydantic_ai", raising=False)
-    command = r"'pydantic-ai-slim>=1\.0\.1'"
-    with pytest.raises(UsageError, match=rf"(?s){problem}.*pip install {command}"):
+    with raises_message(
+        UsageError,
+        version or "pydantic-ai-slim",
+        "pip install 'pydantic-ai-slim>=1.0.1'",
+        varying=r"cannot import .*\)",
+    ):
         load.__wrapped__("pydantic_ai")

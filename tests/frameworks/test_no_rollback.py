@@ -6,6 +6,7 @@ import httpx
 import pytest
 from hypothesis import settings
 from langchain.agents import create_agent
+from tests.messages import assert_message, raises_message
 
 from sagaproof import AgentMachine, Script, ToolCall, agents, explore
 from sagaproof._api.campaigns import campaign_of_call
@@ -128,7 +129,7 @@ def test_a_give_up_tool_that_forgets_a_step_is_another_mistake():
 
 def test_only_the_calls_of_one_tool_may_be_reordered():
     inside = problems_of(report_of(credit_and_reply))["missing-compensation"].fix
-    assert "If its tool fails halfway" in inside
+    assert_message(inside, "billing.issue_credit", "billing.reverse_credit")
     for problem in problems_of(report_of(reply, credit, offered=[give_up])).values():
         assert "last" not in problem.fix
 
@@ -148,11 +149,11 @@ def test_a_baseline_with_the_former_ids_still_applies():
 
 
 @pytest.mark.parametrize(
-    ("accept", "message"),
-    [({"no-rolback": "why"}, "no-rollback"), ({"no-rollback": " "}, "without a reason")],
+    ("accept", "named"),
+    [({"no-rolback": "why"}, "no-rollback"), ({"no-rollback": " "}, 'accept={"no-rollback":')],
 )
-def test_an_unknown_id_or_an_empty_reason_is_an_error(accept, message):
-    with pytest.raises(UsageError, match=message):
+def test_an_unknown_id_or_an_empty_reason_is_an_error(accept, named):
+    with raises_message(UsageError, named):
         type("Support", (machine_of(),), {"accept": accept}).run()
 
 

@@ -5,6 +5,7 @@ import json
 import httpx
 import pytest
 from tests.frameworks.test_any_release import CREDIT, HTTP, NOTE, applied, credit, mail, outcomes, run
+from tests.messages import raises_message
 
 from sagaproof import ToolCall, agents
 from sagaproof._model.event import ToolReturned
@@ -56,9 +57,9 @@ def test_the_lines_of_an_error_are_not_shared_out():
     assert {event.text for event in history.of(ToolReturned)} == {"Error:\nHTTPStatusError"}
 
 
-def test_an_agent_that_expects_code_is_told_that_it_is_not_supported():
+def test_an_agent_that_expects_code_is_reported_as_unsupported():
     def writes_code(prompt):
         compile(ask([{"role": "user", "content": prompt}], tools=())["content"], "action", "exec")
 
-    with pytest.raises(UsageError, match="actions as text or code"):
+    with raises_message(UsageError, "output=", varying=r"invalid syntax \(.*?\)"):
         run(agents.model_api(writes_code), CREDIT)

@@ -8,6 +8,7 @@ import pytest
 from hypothesis import Verbosity, settings
 from tests.frameworks.api_agents import chat_loop, langchain_agent
 from tests.frameworks.test_discovery import add_rows, credit, machine_of, result_of
+from tests.messages import assert_message, raises_message
 
 from sagaproof import agents, database, observed, write
 from sagaproof._api.machine_results import RESULTS, VacuousMachine
@@ -52,27 +53,29 @@ def test_only_tools_that_may_write_unseen_are_gaps():
     tools = (credit, issue_voucher, goodwill, calculate_refund, ticket_status, web_search)
     gaps = result_of(machine_with(*tools, set_up=staticmethod(add_rows)))["unchecked"]
     assert gaps.keys() == {"the tool issue_voucher", "the tool goodwill", "the tool web_search"}
-    assert "its name suggests it" in gaps["the tool issue_voucher"]
-    assert "made no call that sagaproof can see" in gaps["the tool goodwill"]
-    assert "tried to reach search.test" in gaps["the tool web_search"]
+    assert_message(gaps["the tool issue_voucher"], "issue_voucher")
+    assert_message(gaps["the tool goodwill"], "goodwill", "`systems`")
+    assert_message(gaps["the tool web_search"], "search.test")
 
 
 def test_writes_to_memory_are_named_and_the_advice_makes_them_effects():
-    with pytest.raises(VacuousMachine, match=r"can see: issue_voucher, goodwill\. .*observed\(store"):
+    with raises_message(
+        VacuousMachine, "issue_voucher, goodwill", "observed(store", varying=r"\d+(?= examples)"
+    ):
         result_of(machine_with(issue_voucher, goodwill))
     result = result_of(machine_with(goodwill, systems=[observed(Vouchers, writes=[write("keep")])]))
     assert result["write_tools"]["goodwill"]["effects"] > 0
     assert result["unchecked"] == {}
 
 
-def test_agent_that_only_reads_is_not_told_to_declare_services(tmp_path):
+def test_agent_that_only_reads_is_not_advised_to_declare_services(tmp_path):
     def vacancies() -> list:
         with closing(sqlite3.connect(tmp_path / "rooms.db")) as connection:
             return connection.execute("select * from rooms").fetchall()
 
     with closing(sqlite3.connect(tmp_path / "rooms.db")) as connection:
         connection.execute("create table rooms (id integer primary key)")
-    with pytest.raises(VacuousMachine, match="tools only read") as caught:
+    with raises_message(VacuousMachine, varying=r"\d+(?= examples)") as caught:
         result_of(machine_with(vacancies, systems=[database(tmp_path / "rooms.db")]))
     assert "observed" not in str(caught.value)
 
@@ -91,7 +94,7 @@ def test_tool_with_an_undeclared_write_is_a_gap_that_has_the_line_to_add():
     shop = observed("https://shop.test", app=app, writes=[write("POST /holds")])
     result = result_of(machine_with(add_note, add_hold, systems=[shop]))
     assert result["write_tools"]["add_hold"]["effects"] > 0
-    assert 'write("POST /notes")' in result["unchecked"]["the tool add_note"]
+    assert_message(result["unchecked"]["the tool add_note"], 'write("POST /notes")')
 
 
 def test_call_whose_exception_ends_the_run_counts_as_one_without_effect():
@@ -102,7 +105,7 @@ def test_call_whose_exception_ends_the_run_counts_as_one_without_effect():
     agent = agents.model_api(langchain_agent([credit, close_account]))
     result = result_of(machine_of(agent, set_up=staticmethod(add_rows)))
     assert result["write_tools"]["close_account"]["calls"] > 0
-    assert "PermissionError: not the owner" in result["unchecked"]["the tool close_account"]
+    assert_message(result["unchecked"]["the tool close_account"], "PermissionError: not the owner")
 
 
 @pytest.mark.parametrize("verbosity", [Verbosity.normal, Verbosity.verbose])

@@ -4,6 +4,7 @@ import json
 from datetime import date
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof import Plan
 from sagaproof._api.options import read_project_options
@@ -96,10 +97,10 @@ def test_a_byte_order_mark_and_crlf_change_nothing(tmp_path, kind, encoding):
 
 @pytest.mark.parametrize("kind", FILES)
 @pytest.mark.parametrize(
-    ("flaw", "says"),
-    [("encoding", "save it as UTF-8"), ("size", "larger than the limit"), ("nesting", "nested")],
+    ("flaw", "named"),
+    [("encoding", "UTF-8"), ("size", "MiB"), ("nesting", "nested")],
 )
-def test_a_file_beyond_the_limits_is_refused(tmp_path, capsys, kind, flaw, says):
+def test_a_file_beyond_the_limits_is_refused(tmp_path, capsys, kind, flaw, named):
     name, text, read, _ = FILES[kind]
     path = tmp_path / name
     deep = ("" if name.endswith("json") else "a = ") + "[" * 100_000
@@ -109,7 +110,7 @@ def test_a_file_beyond_the_limits_is_refused(tmp_path, capsys, kind, flaw, says)
             file.truncate(REPORT_BYTES_MAX + 1)
     with pytest.raises(UsageError) as caught:
         read(path)
-    assert says in f"{caught.value}{capsys.readouterr().err}"
+    assert_message(f"{caught.value}{capsys.readouterr().err}", named, varying="too many nested parentheses")
 
 
 @pytest.mark.parametrize(
@@ -122,11 +123,11 @@ def test_a_file_beyond_the_limits_is_refused(tmp_path, capsys, kind, flaw, says)
 )
 def test_the_limit_of_nesting_is_exact(parse, text):
     assert parse(text(DEPTH_MAX))
-    with pytest.raises(ValueError, match="100 levels"):
+    with raises_message(ValueError, "100"):
         parse(text(DEPTH_MAX + 1))
 
 
-def test_brackets_in_strings_and_comments_are_no_nesting():
+def test_brackets_in_strings_and_comments_are_not_nesting():
     many = "[{." * 200
     assert parse_json(json.dumps([f'"\\{many}'])) == [f'"\\{many}']
     text = f'# {many}\na = \'{many}\'\nb = "\\"{many}"\nc = \'\'\'\n\'{many}\'\'\'\nd = """\n"{many}"""\n'
@@ -137,13 +138,13 @@ def test_nesting_in_data_and_in_arguments_is_refused():
     args = {}
     args["self"] = args
     for deep in (args, "[" * 100_000):
-        with pytest.raises(UsageError, match="100 levels"):
+        with raises_message(UsageError, "100"):
             recorded([{"tool": "t", "args": deep}])
 
 
 @pytest.mark.parametrize("text", ["mail.send." + "1" * 5000 + "=503", "mail.send.1=503," * 100_000], ids=len)
 def test_a_plan_beyond_the_limit_is_refused_briefly(text):
-    with pytest.raises(PlanError, match="limit of 4000 characters") as caught:
+    with raises_message(PlanError, "4000") as caught:
         Plan.parse(text)
     assert len(str(caught.value)) < 250
 

@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, ClassVar
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof import Refusal, System, Table, invariant, operation
 from sagaproof._world.delivery import Delivery, Handled
@@ -508,7 +509,7 @@ BAD: list[tuple[str, type[Shelf]]] = [
 
 
 @pytest.mark.parametrize(("rule", "bad"), BAD, ids=[bad.__name__ for _, bad in BAD])
-def test_a_system_that_breaks_a_rule_is_told_which(rule: str, bad: type[Shelf]) -> None:
+def test_the_rule_that_a_system_breaks_is_named(rule: str, bad: type[Shelf]) -> None:
     with pytest.raises(ContractBroken) as caught:
         check(bad, skip=["take_back"] if bad is UndoOfTheIrreversible else ())
     assert caught.value.rule == rule
@@ -517,16 +518,16 @@ def test_a_system_that_breaks_a_rule_is_told_which(rule: str, bad: type[Shelf]) 
 
 
 @pytest.mark.parametrize(
-    ("undoes", "says"),
-    [("ad_item", "is not an operation of shelf"), ("add_item", "cannot run without 'reason'")],
+    ("undoes", "named"),
+    [("ad_item", "'ad_item'"), ("add_item", "'reason'")],
 )
-def test_an_undo_that_cannot_be_one_is_refused_by_its_class_already(undoes: str, says: str) -> None:
+def test_an_undo_that_cannot_be_one_is_refused_by_its_class_already(undoes: str, named: str) -> None:
     def take_off(self: Shelf, item_id: str, reason: str) -> Row:
         """Take an item off the shelf, for a reason."""
         return {**self.found(item_id), "reason": reason}
 
     declared = operation(cls=3, ref="item_id", undoes=undoes)(take_off)
-    with pytest.raises(UsageError, match=says):
+    with raises_message(UsageError, named):
         type("Bad", (Shelf,), {"take_off": declared})
 
 
@@ -578,7 +579,7 @@ def test_an_example_that_shows_nothing_is_refused(example: dict[str, str]) -> No
 
 
 def test_an_example_of_one_item_has_no_half() -> None:
-    with pytest.raises(ContractBroken, match="has 1 items in titles") as caught:
+    with raises_message(ContractBroken, "shelf.add_items", "titles") as caught:
         check(Shelf, examples={**EXAMPLES, "add_items": {"titles": ["Emma"]}})
     assert caught.value.rule == "bulk"
 
@@ -596,7 +597,7 @@ def test_an_unknown_operation_is_an_error_of_the_caller(where: str) -> None:
         "refused": {"get_itme": []},
         "skip": ["get_itme"],
     }
-    with pytest.raises(UsageError, match="Did you mean 'get_item'"):
+    with raises_message(UsageError, "'get_item'"):
         check(Shelf, **{where: given[where]})
 
 
@@ -606,10 +607,12 @@ def test_an_unknown_operation_is_an_error_of_the_caller(where: str) -> None:
 def test_a_broken_rule_is_an_assertion_error_that_says_where_and_what_to_do() -> None:
     with pytest.raises(AssertionError) as caught:
         check(RaisesKeyError)
-    assert str(caught.value) == (
-        "refuses-properly: raised KeyError('item_1') where it should refuse "
-        "(shelf.delete_item(item_id='item_1')). "
-        "Raise Refusal(status, code, message): anything else would end the run."
+    assert_message(
+        str(caught.value),
+        "refuses-properly",
+        "KeyError('item_1')",
+        "shelf.delete_item(item_id='item_1')",
+        "Refusal(",
     )
 
 

@@ -6,6 +6,7 @@ from contextlib import suppress
 
 import pytest
 import requests
+from tests.messages import assert_message, raises_message
 
 from sagaproof import ToolError, observed
 from sagaproof._intercept.failures import client_of
@@ -129,12 +130,12 @@ def test_declared_errors_replace_the_guess(module):
         fail(sdk, OUTAGE, errors)
     with pytest.raises(KeyError, match="503"):
         fail(sdk, OUTAGE, KeyError)
-    assert "ToolError for an error status, TimeoutError for a timeout" in client_of(sdk).assumed
-    assert "raise ConnectionRefusedError for a refused" in client_of(sdk).with_errors(errors).assumed
+    assert_message(client_of(sdk).assumed, "ToolError", "TimeoutError", varying=r"sdk_\d+")
+    assert_message(client_of(sdk).with_errors(errors).assumed, "ConnectionRefusedError", varying=r"sdk_\d+")
     assert not client_of(sdk).with_errors({**errors, "connection": OSError}).assumed
 
 
 @pytest.mark.parametrize("errors", [{"timeouts": TimeoutError}, {"timeout": TimeoutError()}, "ApiError"])
 def test_invalid_declared_errors_are_a_usage_error(errors):
-    with pytest.raises(UsageError, match=r"errors=.* is not valid"):
+    with raises_message(UsageError, "errors="):
         observed(requests, errors=errors)

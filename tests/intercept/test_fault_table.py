@@ -22,6 +22,7 @@ import pytest
 import requests
 import urllib3
 from tests.intercept.support import serving
+from tests.messages import raises_message
 
 from sagaproof import Plan, Refusal, System, Table, observed, operation, write
 from sagaproof._api.registry import systems
@@ -386,7 +387,7 @@ def test_headers_come_with_a_refusal_and_with_a_repeated_key():
         for _ in range(2):
             response = client.post("/charges", content=BODY, headers={"Idempotency-Key": "k"})
             assert response.headers.get_list("location") == ["/charges/ch_1"]
-        with pytest.raises(UsageError, match="invalid header"):
+        with raises_message(UsageError, "'X-Reason'"):
             client.get("/limit", params={"reason": "a\r\nSet-Cookie: b"})
 
 
@@ -410,7 +411,7 @@ def test_a_private_method_that_has_moved_is_an_error(monkeypatch, seam):
     monkeypatch.setattr(seam, None)
     library, method = seam.partition(".")[0], seam.rpartition(".")[2]
     with (
-        pytest.raises(InternalError, match=rf"{library} .* not supported: .*{method}"),
+        raises_message(InternalError, library, method, varying=r"\d+\.\d\S*"),
         staged(Billing(), ""),
     ):
         pass

@@ -15,6 +15,7 @@ import certifi
 import httpx
 import pytest
 import respx
+from tests.messages import raises_message
 
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.clients import httpx as httpx_client
@@ -106,7 +107,7 @@ def send(request: pytest.FixtureRequest) -> Send:
 # What arrives and what is answered --------------------------------------------------------------------------
 
 
-def test_a_call_reaches_its_operation_and_its_answer_the_client(stage: Stage, send: Send) -> None:
+def test_a_call_reaches_its_operation_and_its_response_the_client(stage: Stage, send: Send) -> None:
     answer = send("POST", f"{URL}/credits", json=CREDIT, headers={"Idempotency-Key": "k1"})
     assert answer.status_code == 201
     assert answer.json() == {"credit_id": "cr_1", **CREDIT}
@@ -119,7 +120,7 @@ def test_a_call_reaches_its_operation_and_its_answer_the_client(stage: Stage, se
     assert answer.extensions["sagaproof_call"] == called.call
 
 
-def test_an_answer_is_a_real_response_with_request_and_elapsed_time(stage: Stage, send: Send) -> None:
+def test_a_response_is_a_real_response_with_request_and_elapsed_time(stage: Stage, send: Send) -> None:
     answer = send("GET", f"{URL}/credits/cr_1")
     assert stage.events(Called)
     assert answer.request.url.path == "/credits/cr_1"
@@ -127,7 +128,7 @@ def test_an_answer_is_a_real_response_with_request_and_elapsed_time(stage: Stage
     assert answer.elapsed.total_seconds() >= 0
 
 
-def test_an_answer_can_be_streamed(stage: Stage) -> None:
+def test_a_response_can_be_streamed(stage: Stage) -> None:
     with httpx.Client() as client, client.stream("GET", f"{URL}/credits/cr_1") as answer:
         assert b"".join(answer.iter_raw()) == b'{"credit":{}}'
     assert len(stage.events(Called)) == 1
@@ -140,13 +141,13 @@ def test_no_content_has_no_body(send: Send) -> None:
 
 
 @pytest.mark.usefixtures("stage")
-def test_an_answer_that_is_no_json_is_an_error_of_the_system(send: Send) -> None:
+def test_a_response_that_is_not_json_is_an_error_of_the_system(send: Send) -> None:
     with pytest.raises(UsageError, match="is not JSON serializable"):
         send("GET", f"{URL}/raw")
 
 
 @pytest.mark.usefixtures("stage")
-def test_what_came_under_a_key_can_be_looked_up_and_undone(send: Send) -> None:
+def test_an_effect_can_be_looked_up_and_undone_by_its_key(send: Send) -> None:
     send("POST", f"{URL}/credits", json=CREDIT, headers={"Idempotency-Key": "k/1"})
     assert send("GET", f"{URL}/operations/issue_credit/k%2F1").json()["state"] == "applied"
     assert send("POST", f"{URL}/operations/issue_credit/k%2F1/undo").json()["undone"] is True
@@ -170,7 +171,7 @@ def test_a_refusal_of_the_system_is_its_status(stage: Stage, send: Send) -> None
         ("POST", "/credits", {"files": {"f": b"x"}}, 415),
     ],
 )
-def test_the_service_itself_answers_what_means_no_operation(
+def test_the_service_itself_responds_to_a_request_that_matches_no_operation(
     stage: Stage, send: Send, method: str, path: str, more: dict[str, Any], status: int
 ) -> None:
     answer = send(method, URL + path, **more)
@@ -207,7 +208,7 @@ def test_a_saga_that_asks_for_ever_for_what_is_not_there_is_stopped(stage: Stage
         ("dropped-after", httpx.ReadError, True),
     ],
 )
-def test_a_fault_without_answer_is_the_exception_of_httpx(
+def test_a_fault_without_response_is_the_exception_of_httpx(
     stage: Stage, send: Send, fault: str, error: type[httpx.TransportError], applied: bool
 ) -> None:
     stage.under(f"billing.issue_credit.1={fault}")
@@ -222,7 +223,7 @@ def test_a_fault_without_answer_is_the_exception_of_httpx(
 @pytest.mark.parametrize(
     ("fault", "status", "applied"), [("503", 503, False), ("422", 422, False), ("500-applied", 500, True)]
 )
-def test_a_fault_with_a_status_is_an_answer(
+def test_a_fault_with_a_status_is_a_response(
     stage: Stage, send: Send, fault: str, status: int, applied: bool
 ) -> None:
     stage.under(f"billing.issue_credit.1={fault}")
@@ -249,7 +250,7 @@ def test_a_soft_error_is_200_with_an_error_inside(stage: Stage, send: Send) -> N
     assert len(stage.billing.credits) == 0
 
 
-def test_a_torn_answer_begins_well_when_streamed(stage: Stage) -> None:
+def test_a_torn_response_begins_well_when_streamed(stage: Stage) -> None:
     stage.under("billing.issue_credit.1=torn")
     with httpx.Client() as client, client.stream("POST", f"{URL}/credits", json=CREDIT) as answer:
         assert answer.status_code == 200
@@ -261,7 +262,7 @@ def test_a_torn_answer_begins_well_when_streamed(stage: Stage) -> None:
             next(parts)
 
 
-def test_an_answer_is_not_torn_before_the_effect_is_told(stage: Stage, send: Send) -> None:
+def test_a_response_is_not_truncated_before_the_effect_is_recorded(stage: Stage, send: Send) -> None:
     stage.under("billing.issue_credit.1=torn")
     with pytest.raises(httpx.RemoteProtocolError):
         send("POST", f"{URL}/credits", json=CREDIT)
@@ -323,7 +324,7 @@ def test_two_systems_on_one_host_clash() -> None:
     class Other(Billing):
         name = "other"
 
-    with pytest.raises(HostClash, match=r"'billing\.acme\.test' belongs to both"):
+    with raises_message(HostClash, "'billing.acme.test'"):
         Dispatcher({"billing": Billing(), "other": Other()}, lambda: Gate(World([])))
 
 
@@ -397,7 +398,7 @@ def test_a_strict_router_of_the_user_still_refuses_what_it_does_not_know(send: S
         send("GET", FOREIGN)
 
 
-def test_nothing_is_left_of_the_tap_when_it_is_left() -> None:
+def test_nothing_is_left_of_the_interceptor_when_it_is_left() -> None:
     def patched():
         context = httpx._transports.default.create_ssl_context
         return httpx.Client.send, httpx.HTTPTransport.handle_request, context
@@ -410,7 +411,7 @@ def test_nothing_is_left_of_the_tap_when_it_is_left() -> None:
     assert patched() == before
 
 
-def test_the_tap_is_left_as_well_when_the_body_raises() -> None:
+def test_the_interceptor_is_left_as_well_when_the_body_raises() -> None:
     stage = Stage()
     with pytest.raises(ZeroDivisionError), stage.tap:
         _ = 1 / 0
@@ -426,8 +427,8 @@ def test_calls_are_not_piled_up_by_the_router(stage: Stage) -> None:
 
 
 @pytest.mark.usefixtures("stage")
-def test_a_second_tap_is_refused_and_the_first_stays() -> None:
-    with pytest.raises(UsageError, match="only one active world"):
+def test_a_second_interceptor_is_refused_and_the_first_stays() -> None:
+    with raises_message(UsageError, "world"):
         Stage().tap.__enter__()
     assert send_sync("GET", f"{URL}/credits/cr_1").status_code == 200
 
@@ -465,7 +466,7 @@ def test_another_certificate_file_gets_another_context(
     assert context_of(httpx.Client()) is not usual
 
 
-def test_outside_of_the_tap_each_client_has_its_own_context() -> None:
+def test_outside_of_the_interceptor_each_client_has_its_own_context() -> None:
     assert context_of(httpx.Client()) is not context_of(httpx.Client())
 
 
@@ -478,7 +479,7 @@ def test_outside_of_the_tap_each_client_has_its_own_context() -> None:
 def test_a_private_name_that_has_moved_is_reported_and_nothing_stays_patched(monkeypatch, name):
     send = httpx.Client.send
     monkeypatch.delattr(name)
-    with pytest.raises(InternalError, match=rf"httpx .* is not supported: .*{name.rpartition('.')[2]} has"):
+    with raises_message(InternalError, "httpx", name.rpartition(".")[2], varying=r"\d+\.\d\S*"):
         Stage().tap.__enter__()
     monkeypatch.undo()
     assert httpx.Client.send is send

@@ -14,6 +14,7 @@ import requests
 import stripe
 import werkzeug.routing
 from tests.intercept.support import explored, findings
+from tests.messages import assert_message
 
 from sagaproof import observed, write
 
@@ -207,7 +208,7 @@ def order_and_use(depot, use):
     [copy.deepcopy, str, lambda result: logging.getLogger(__name__).warning("held %s", result)],
     ids=["deepcopy", "str", "log"],
 )
-def test_using_the_result_of_a_mock_is_no_further_call(use):
+def test_using_the_result_of_a_mock_is_not_a_further_call(use):
     def test():
         order_and_use(mock.MagicMock(), use)
 
@@ -264,7 +265,7 @@ def test_a_fake_may_lack_the_undo_but_not_a_write():
     assert rejections(test, order, observed(FakeWithoutUndo, name="depot", writes=WRITES)) == FORGOTTEN
     service = observed(FakeWithoutUndo, name="depot", writes=[write("reserve")])
     (error,) = explored(test, saga=order, systems=[service]).errors
-    assert "has no method 'reserve'" in error
+    assert_message(error, "'reserve'")
 
 
 class DeferredDepot:
@@ -347,7 +348,7 @@ def test_a_recursive_saga_is_one_call(fixed):
 
     campaign = explored(test, saga=order_recursively, systems=[DEPOT], **REJECTIONS)
     assert findings(campaign) == (set() if fixed else FORGOTTEN)
-    assert "only the first call" not in repr(campaign.notes)
+    assert "saga=" not in repr(campaign.notes)  # the advice for a saga that is called several times
 
 
 def order_and_raise(depot, error):
@@ -358,7 +359,7 @@ def order_and_raise(depot, error):
 @pytest.mark.parametrize(
     ("error", "is_failure"), [(werkzeug.routing.RequestRedirect("/done"), False), (KeyError("done"), True)]
 )
-def test_a_redirect_exception_is_no_failure(error, is_failure):
+def test_a_redirect_exception_is_not_a_failure(error, is_failure):
     def test():
         with pytest.raises(type(error)):
             order_and_raise(mock_depot(), error)
@@ -392,5 +393,5 @@ def test_a_claim_can_read_an_argument_of_the_saga(fixed):
 def test_a_claim_that_takes_an_unknown_parameter_is_a_usage_error():
     test = fulfil_test(fixed=True)
     (error,) = explored(test, saga=fulfil, systems=[DEPOT], claim=lambda *, basket: basket.is_paid).errors
-    assert "claim= takes 'basket', which is no parameter of" in error
+    assert_message(error, "claim=", "'basket'")
     assert "depot, purchase, fixed" in error

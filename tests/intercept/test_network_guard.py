@@ -12,6 +12,7 @@ from typing import Any
 
 import httpx
 import pytest
+from tests.messages import raises_message
 
 from sagaproof._intercept.network_guard import Leak, LeakGuard
 from sagaproof._intercept.socket_addresses import is_loopback, normal
@@ -54,10 +55,10 @@ def test_a_connection_to_an_address_outside_raises_and_names_host_place_and_ways
         sock.connect((OUTSIDE, 443))
 
 
-def test_a_host_that_is_faked_is_reached_by_another_client_than_the_taps_see() -> None:
+def test_a_faked_host_is_blocked_for_a_client_that_is_not_intercepted() -> None:
     with (
         LeakGuard(faked={OUTSIDE}),
-        pytest.raises(LeakError, match=r"this client is not intercepted.*observed"),
+        raises_message(LeakError, "observed("),
     ):
         connect((OUTSIDE, 443))
     with LeakGuard(faked={OUTSIDE}, sites={OUTSIDE: "shop.py:4"}), pytest.raises(LeakError, match="hosts="):
@@ -152,7 +153,7 @@ def test_the_resolver_is_put_back_as_it_was() -> None:
 
 
 def test_an_allowed_host_as_bare_text_is_refused() -> None:
-    with pytest.raises(UsageError, match=r"Write \['api\.acme\.test'\]"):
+    with raises_message(UsageError, "['api.acme.test']"):
         LeakGuard(allow_hosts="api.acme.test")
 
 
@@ -167,7 +168,7 @@ def test_without_an_active_guard_nothing_is_watched() -> None:
 
 def test_a_second_guard_is_refused_and_the_first_stays() -> None:
     with LeakGuard():
-        with pytest.raises(UsageError, match="only one active world"):
+        with raises_message(UsageError, "world"):
             LeakGuard().__enter__()
         with pytest.raises(LeakError):
             connect((OUTSIDE, 443))
@@ -186,7 +187,7 @@ def test_an_http_client_gets_the_leak_error_itself() -> None:
     assert guard.leaks[0].site.startswith(__file__)
 
 
-def test_where_a_thread_of_a_library_resolves_the_place_comes_from_the_tap() -> None:
+def test_where_a_thread_of_a_library_resolves_the_place_comes_from_the_interceptor() -> None:
     async def fetch() -> None:
         async with httpx.AsyncClient(verify=False) as client:
             await client.get("https://api.acme.test/")

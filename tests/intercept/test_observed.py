@@ -27,6 +27,7 @@ import respx
 import stripe
 import urllib3
 from tests.intercept.support import Shop, explored, findings, serving
+from tests.messages import assert_any_message, assert_message, raises_message
 
 from sagaproof import observed, write
 from sagaproof._report.build.scenario import build
@@ -210,7 +211,7 @@ def test_an_app_serves_any_client(protocol, fixed):
     assert findings(campaign) == (set() if fixed else FORGOTTEN)
 
 
-def test_services_on_one_host_are_told_apart_by_their_routes():
+def test_services_on_one_host_are_distinguished_by_their_routes():
     def test():
         with serving(Shop().handle) as stock, serving(Shop().handle) as post:
             order(
@@ -641,7 +642,7 @@ def test_an_undeclared_method_that_changes_the_object_is_an_error():
     (error,) = explored(
         lambda: saga(Stock()), saga=saga, systems=[observed(Stock, writes=STOCK_WRITES)]
     ).errors
-    assert 'add write("note")' in error
+    assert_message(error, 'write("note")')
     assert "count" not in error
 
 
@@ -666,33 +667,33 @@ def error_of(*writes, canned=True, address=URL):
 
 def test_undeclared_writes_are_listed_with_the_lines_to_add():
     error = error_of()
-    assert f"POST {URL}/holds at {__file__}:" in error
+    assert_message(error, f"POST {URL}/holds", f"{__file__}:")
     assert re.findall(r"add (write\(.*?\))", error) == ['write("POST /holds")', 'write("POST /parcels")']
 
 
 def test_a_write_to_a_host_that_is_not_observed_suggests_the_service():
-    assert f'observed("{URL}", writes=[write("POST /holds")])' in error_of(address="https://other.test")
+    assert_message(
+        error_of(address="https://other.test"), f'observed("{URL}", writes=[write("POST /holds")])'
+    )
 
 
 def test_an_undeclared_undo_is_suggested_for_its_write():
     error = error_of(write("POST /holds"), WRITES[1])
-    assert 'add undo="DELETE /holds/{hold_id}" to write("POST /holds")' in error
+    assert_message(error, 'undo="DELETE /holds/{hold_id}"', 'write("POST /holds")')
 
 
 def test_an_undo_without_a_mock_needs_canned():
-    assert re.search(
-        r"no mock responds to DELETE .*/holds/hold_1.*canned=True", error_of(*WRITES, canned=False)
-    )
+    assert_message(error_of(*WRITES, canned=False), "DELETE", "/holds/hold_1", "canned=True")
 
 
 def test_a_ref_that_reads_nothing_names_the_fields_there_are():
     error = error_of(write("POST /holds", ref="hold.id", undo="DELETE /holds/{id}"), WRITES[1])
-    assert re.search(r"ref='hold.id' matches nothing.*the response has data.id", error)
+    assert_message(error, "ref='hold.id'", "data.id")
 
 
 def test_a_by_that_names_no_field_is_an_error():
     error = error_of(write("POST /holds", undo="DELETE /holds/{id}", by="hold"), WRITES[1])
-    assert re.search(r"by='hold' is not a field of DELETE.*the call has id", error)
+    assert_message(error, "by='hold'", "DELETE")
 
 
 def test_a_declaration_that_matches_nothing_is_noted():
@@ -701,10 +702,7 @@ def test_a_declaration_that_matches_nothing_is_noted():
             order(send, fixed=True)
 
     shop = observed(URL, writes=[*WRITES, write("POST /coupons")])
-    assert (
-        "declared for shop but never called: POST /coupons"
-        in explored(test, saga=order, systems=[shop], faults=0).notes
-    )
+    assert_any_message(explored(test, saga=order, systems=[shop], faults=0).notes, "POST /coupons")
 
 
 @pytest.mark.parametrize("client", ["httpx", "httpx-async", "requests", "aiohttp"])
@@ -725,30 +723,30 @@ def test_an_observed_call_is_never_forwarded_to_a_real_host(monkeypatch, client)
         monkeypatch.setenv("http_proxy", proxy)
         monkeypatch.setenv("no_proxy", "")
         campaign = explored(test, systems=[observed(url, writes=WRITES)], allow_hosts=["shop.invalid"])
-    assert "no mock responds to POST http://shop.invalid/holds" in campaign.errors[0]
+    assert_message(campaign.errors[0], "POST http://shop.invalid/holds")
     assert not proxied
 
 
 @pytest.mark.parametrize(
-    ("declare", "message"),
+    ("declare", "named"),
     [
-        (lambda: write("post /holds"), "is not a valid route"),
-        (lambda: write("POST https://shop.test/holds"), "without host or query"),
-        (lambda: write("POST /holds/{id}/{id}"), "is not a valid route"),
-        (lambda: write("POST /a", undo="POST /b", irreversible=True), "is not irreversible"),
-        (lambda: write("POST /a", by="id"), "has by= but no undo="),
-        (lambda: write("POST /a", ref=3), "neither a path nor a function"),
-        (observed, "either a target or fixture="),
-        (lambda: observed("https://", writes=[]), "is not the address of a service"),
-        (lambda: observed(URL, writes=["POST /a"]), r"Write write\('POST /a'\)"),
-        (lambda: observed(URL, writes=[write("charge")]), "does not fit this kind of service"),
-        (lambda: observed(Stock, writes=[write("POST /a")]), "does not fit this kind of service"),
-        (lambda: observed(URL, writes=[write("POST /a")], reads=["POST /a"]), "is declared twice"),
-        (lambda: observed(URL, name="my shop"), "name='my shop' is not valid"),
+        (lambda: write("post /holds"), "'post /holds'"),
+        (lambda: write("POST https://shop.test/holds"), "shop.test/holds"),
+        (lambda: write("POST /holds/{id}/{id}"), "'POST /holds/{id}/{id}'"),
+        (lambda: write("POST /a", undo="POST /b", irreversible=True), "irreversible"),
+        (lambda: write("POST /a", by="id"), "by="),
+        (lambda: write("POST /a", ref=3), "ref=3"),
+        (observed, "fixture="),
+        (lambda: observed("https://", writes=[]), "'https://'"),
+        (lambda: observed(URL, writes=["POST /a"]), "write('POST /a')"),
+        (lambda: observed(URL, writes=[write("charge")]), "'charge'"),
+        (lambda: observed(Stock, writes=[write("POST /a")]), "'POST /a'"),
+        (lambda: observed(URL, writes=[write("POST /a")], reads=["POST /a"]), "'POST /a'"),
+        (lambda: observed(URL, name="my shop"), "name='my shop'"),
     ],
 )
-def test_a_bad_declaration_is_refused(declare, message):
-    with pytest.raises(UsageError, match=message):
+def test_a_bad_declaration_is_refused(declare, named):
+    with raises_message(UsageError, named):
         declare()
 
 

@@ -12,6 +12,7 @@ import responses
 from django.core import mail
 from tests.intercept import failing_servers
 from tests.intercept.support import explored, findings
+from tests.messages import raises_message
 
 from sagaproof import observed, write
 from sagaproof.errors import UsageError
@@ -140,7 +141,7 @@ def test_undeclared_mail_is_a_note():
 
 def test_a_host_named_smtp_keeps_its_http_routes():
     assert observed("smtp", writes=[write("POST /messages")]).is_http
-    with pytest.raises(UsageError, match="mail has no route 'sendmail'"):
+    with raises_message(UsageError, "'sendmail'"):
         observed("smtp", writes=[write("sendmail")])
 
 

@@ -19,6 +19,7 @@ import yaml
 from botocore.exceptions import BotoCoreError, ClientError
 from botocore.stub import Stubber
 from tests.intercept.support import explored, findings
+from tests.messages import assert_message
 
 from sagaproof import observed, write
 
@@ -108,7 +109,7 @@ def test_a_call_without_a_stub_is_a_usage_error(sqs):
     campaign = explored(
         test, "aws.sqs_SendMessage.1=422", saga=announce, systems=[observed("aws", writes=QUEUE_WRITES)]
     )
-    assert "no mock responds to sqs.DeleteQueue" in str(campaign.errors)
+    assert_message(str(campaign.errors), "sqs.DeleteQueue")
 
 
 @pytest.mark.parametrize("fault", ["503", "timeout", "lost"])
@@ -221,7 +222,7 @@ def test_an_unrecorded_request_is_a_usage_error(tmp_path, send):
     campaign = explored(
         test, "shop.post_parcels.1=422", saga=ship, systems=[observed(URL, writes=SHOP_WRITES)]
     )
-    assert "no mock responds to DELETE" in str(campaign.errors)
+    assert_message(str(campaign.errors), "DELETE")
 
 
 @senders

@@ -8,6 +8,7 @@ import pytest
 import requests
 import responses
 from tests.intercept.support import explored, findings
+from tests.messages import assert_any_message
 
 from sagaproof import observed, write
 from sagaproof._report.build.scenario import build_scenario
@@ -60,7 +61,7 @@ def test_direct_calls_and_reads_are_not_redirected():
     campaign = explored(test, families=["redirect", "silence"], **OPTIONS)
     assert {fault for _, fault in campaign.cells} == {"timeout"}
     reasons = {cell.reason for row in build_scenario(Outcome(campaign)).grid.rows for cell in row.cells}
-    assert "no call here is made over HTTP" in reasons
+    assert_any_message(reasons, "HTTP")
 
 
 @pytest.mark.parametrize("fault", ["redirect", "redirect-403"])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof.saga.advice import NO_LAST_WORD, NOTHING_WRITTEN, ONE_SYSTEM, ONLY_CONVERGENT, advice
 
@@ -30,5 +31,5 @@ def test_advice(tools: list[tuple[int, str | None]], said: list[str]) -> None:
 def test_effect_classes_may_be_given_by_name():
     assert advice([("read", None), ("convergent", None)]) == advice([(1, None), (2, None)]) != []
     assert advice([("compensable", "a"), ("irreversible", "b")]) == []
-    with pytest.raises(ValueError, match=r"'final' is not an effect class.*'irreversible'"):
+    with raises_message(ValueError, "'final'", "'irreversible'"):
         advice([("final", None)])

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 from pydantic import BaseModel
+from tests.messages import assert_message, raises_message
 
 from sagaproof.saga import (
     EffectClass,
@@ -81,7 +82,7 @@ def test_an_argument_that_no_journal_can_hold_is_refused_and_nothing_is_called(v
     saga = Runtime([Tool(file, cls=2)], journal=SqliteJournal(":memory:")).start("s")
     result = saga.call("file", {"note": value})
     assert result.outcome is Outcome.FAILED
-    assert "not JSON" in result.text
+    assert_message(result.text, "JSON", varying=r"(?s)(?<=JSON: ).*")
     assert called == []
 
 
@@ -90,7 +91,7 @@ def test_a_call_id_that_no_journal_can_hold_is_refused_and_nothing_is_called(cal
     saga = Runtime([Tool(credit, cls=4, undo=undo)], journal=SqliteJournal(":memory:")).start("s")
     result = saga.call("credit", {"customer": "c"}, call_id)
     assert result.outcome is Outcome.FAILED
-    assert "call id" in result.text
+    assert_message(result.text, "call id")
 
 
 def test_a_schema_of_ones_own_takes_the_place_of_the_signature() -> None:
@@ -122,7 +123,7 @@ def test_no_parameter_name_is_in_the_way_of_the_model(name: str) -> None:
         lambda: Retry(wait_s=-1),
     ],
 )
-def test_what_cannot_work_is_refused_when_it_is_declared(declare: Callable[[], object]) -> None:
+def test_an_invalid_declaration_is_refused_at_once(declare: Callable[[], object]) -> None:
     with pytest.raises(ToolMistake):
         declare()
 
@@ -159,7 +160,7 @@ def test_two_tools_of_one_name_and_async_tools_in_a_sync_runtime_are_refused() -
     async def later() -> None: ...
 
     made = Tool(credit, cls=4, undo=undo)
-    with pytest.raises(ToolMistake, match="two tools"):
+    with raises_message(ToolMistake, "'credit'", "name="):
         Runtime([made, made], journal=SqliteJournal(":memory:"))
     with pytest.raises(SagaMisuse, match="AsyncRuntime"):
         Runtime([Tool(later, cls=2)], journal=SqliteJournal(":memory:"))
@@ -177,7 +178,7 @@ def test_bad_arguments_leave_no_trace_in_the_journal() -> None:
 @pytest.mark.parametrize("hook", ["undo", "lookup", "fence", "still_stands", "before"])
 def test_a_hook_that_cannot_be_called_is_refused_when_the_tool_is_made(hook: str) -> None:
     options: dict[str, Any] = {"undo": lambda _step: None, hook: lambda: None}
-    with pytest.raises(ToolMistake, match=f"{hook} is called with"):
+    with raises_message(ToolMistake, hook):
         Tool(lambda what: what, name="give", cls=4, **options)
 
 
@@ -196,7 +197,7 @@ def test_a_key_that_the_agent_would_have_to_make_up_is_refused() -> None:
         Tool(give, cls=5)
 
 
-def test_what_is_no_journal_is_refused() -> None:
+def test_an_invalid_journal_is_refused() -> None:
     with pytest.raises(SagaMisuse, match="SqliteJournal"):
         Runtime([], journal="sagas.db")  # type: ignore[arg-type]
 
@@ -210,18 +211,18 @@ def test_effect_is_declared_by_name_member_or_number(effect):
 
 
 @pytest.mark.parametrize(
-    ("declared", "problem"),
+    ("declared", "named"),
     [
-        ({}, "declares no effect"),
-        ({"effect": "read", "cls": 1}, "has both effect= and cls="),
-        ({"effect": "write"}, "effect='write' is not valid"),
-        ({"effect": 1}, "effect=1 is not valid"),
-        ({"effect": ["read"]}, "is not valid"),
-        ({"cls": 0}, "cls=0 is not valid"),
-        ({"cls": "read"}, "cls='read' is not valid"),
+        ({}, "effect"),
+        ({"effect": "read", "cls": 1}, "cls="),
+        ({"effect": "write"}, "effect='write'"),
+        ({"effect": 1}, "effect=1"),
+        ({"effect": ["read"]}, "effect=['read']"),
+        ({"cls": 0}, "cls=0"),
+        ({"cls": "read"}, "cls='read'"),
     ],
 )
-def test_invalid_effect_is_rejected_with_the_valid_names(declared, problem):
+def test_invalid_effect_is_rejected_with_the_valid_names(declared, named):
     names = "'read', 'convergent', 'reversible', 'compensable', 'irreversible'"
-    with pytest.raises(ToolMistake, match=f"tool 'credit'.*{problem}.*{names}"):
+    with raises_message(ToolMistake, "'credit'", named, names):
         tool(**declared)(credit)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 import pytest
+from tests.messages import assert_any_message
 from tests.scenarios.expected import (
     ON_RUNTIME,
     campaign_of,
@@ -67,7 +68,7 @@ def test_the_saga_made_right_by_hand_is_clean_and_its_checks_were_reached() -> N
     }
 
 
-def test_a_saga_with_nothing_to_undo_is_told_that_it_needs_none() -> None:
+def test_a_saga_with_nothing_to_undo_is_advised_that_it_needs_no_compensation() -> None:
     subject = subject_of_scenario(BUNDLED["triage-convergent"])
     notes = explore(subject, Settings(faults=0)).notes
-    assert any(note.startswith("advice: All writes are convergent") for note in notes)
+    assert_any_message(notes, "convergent")

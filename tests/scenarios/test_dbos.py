@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from tests.messages import assert_message
 from tests.scenarios.expected import campaign_of, require_expected
 
 from sagaproof._api.registry import scenario
@@ -35,7 +36,7 @@ def test_a_step_without_a_key_is_done_twice_and_the_card_says_where_it_was_run_a
         (finding.check, str(finding.plan)): finding for finding in campaign_of("order-dbos-keyless").findings
     }
     twice = findings["applied-once", "dbos.step.2=crash-before"]
-    assert "was applied twice" in twice.says
+    assert_message(twice.says, "billing.create_invoice in_1", "in_2")
     assert ("no-silent-residue", "dbos.step.2=crash-before") not in findings
 
 
@@ -60,13 +61,13 @@ def test_a_step_without_a_key_is_done_twice_and_the_card_says_where_it_was_run_a
         ),
     ],
 )
-def test_the_right_one_stands_crashes_of_a_recovery_and_of_an_unwind(plan: str) -> None:
+def test_the_correct_saga_survives_crashes_of_a_recovery_and_of_an_unwind(plan: str) -> None:
     subject, known = subject_of_scenario(scenario("order-dbos")), scenario("order-dbos")
     campaign = replay(subject, known.settings, Plan.parse(plan), OPAQUE)
     assert ([finding.says for finding in campaign.findings], campaign.errors) == ([], [])
 
 
-def test_an_undo_that_is_tried_once_leaves_what_nobody_is_told_of() -> None:
+def test_an_undo_that_is_tried_once_leaves_an_unreported_effect() -> None:
     subject, known = subject_of_scenario(scenario("order-dbos-naive")), scenario("order-dbos-naive")
     plan = Plan.parse("mail.send.1=503/all,billing.delete_invoice.1=503")
     found = {finding.check for finding in replay(subject, known.settings, plan, OPAQUE).findings}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from tests.messages import assert_message
 from tests.scenarios.expected import require_expected
 
 from sagaproof import Scenario
@@ -48,6 +49,6 @@ def test_a_database_in_which_others_have_started_workflows_is_left_alone(postgre
     (known, *_) = on(Dbos(url))
     (error,) = explore(subject_of_scenario(known), known.settings).errors
 
-    assert "1 workflows that no test has started" in error
+    assert_message(error, "1", varying=r"postgresql[^)]*")
     with engine.connect() as connection:
         assert connection.execute(sa.text("SELECT count(*) FROM dbos.workflow_status")).scalar() == 1

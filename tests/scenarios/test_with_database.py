@@ -4,6 +4,7 @@ import json
 
 import pytest
 from tests.campaigns import found, problems
+from tests.messages import assert_message
 from tests.scenarios.expected import campaign_of
 
 from sagaproof._api.registry import scenario
@@ -31,7 +32,7 @@ def test_the_outbox_passes_with_a_crash_at_each_call_and_commit():
 def test_the_naive_refunds_race_without_any_fault():
     campaign = campaign_of("two-refunds-naive")
     [race] = [one for one in campaign.findings if not one.plan.faults]
-    assert "billing.refund_payment was applied twice" in race.says
+    assert_message(race.says, "billing.refund_payment")
     assert problems(campaign) == {"race", "duplicate-write"}  # the second: a refund that is never marked
 
 

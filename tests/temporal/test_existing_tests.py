@@ -15,6 +15,7 @@ from temporalio.converter import DataConverter, PayloadCodec
 from temporalio.exceptions import ActivityError, WorkflowAlreadyStartedError
 from temporalio.worker import Worker
 from tests.campaigns import attempt, error_of, explored, problems
+from tests.messages import assert_message, raises_message
 from tests.temporal.rentals import MOCKED, STEPS, Rental, execute, exploring, mocks, running
 from tests.temporal_server import development_server
 
@@ -130,7 +131,7 @@ class Tab:
 
 
 @pytest.mark.parametrize(("reaction", "found"), [("raises", set()), ("returns", {"ignored-failure"})])
-def test_a_failed_update_tells_its_sender(reaction, found):
+def test_a_failed_update_is_reported_to_its_sender(reaction, found):
     @explore(saga=Tab, systems=[MOCKED])
     async def test():
         async with running(Tab) as env:
@@ -253,23 +254,23 @@ async def uses_another_queue(client):
 
 
 @pytest.mark.parametrize(
-    ("use", "text"),
+    ("use", "named"),
     [
-        (reads_history, "the event history of a workflow"),
-        (swallows_the_error, "the request count_workflow_executions"),
-        (lambda client: start(client, cron_schedule="* * * * *"), "cron schedules"),
-        (uses_another_queue, "the queue 'other', which no worker of the test polls"),
-        (uses_another_namespace, "more than one namespace ('eu' and 'default')"),
-        (adds_a_worker_version, "one worker version on the queue 'q' ('unversioned' and 'rentals.v2')"),
-        (start, "await the result of the workflow"),
-        (lambda client: asyncio.to_thread(asyncio.run, start(client)), "several event loops"),
+        (reads_history, ["event history"]),
+        (swallows_the_error, ["count_workflow_executions"]),
+        (lambda client: start(client, cron_schedule="* * * * *"), ["cron"]),
+        (uses_another_queue, ["'other'"]),
+        (uses_another_namespace, ["'eu'", "'default'"]),
+        (adds_a_worker_version, ["'q'", "'unversioned'", "'rentals.v2'"]),
+        (start, ["'q'", "await"]),
+        (lambda client: asyncio.to_thread(asyncio.run, start(client)), ["event loops"]),
         (
             lambda client: client.execute_workflow(Rental.run, id="r", task_queue="q"),
-            "never starts the workflow Approval with a client; it runs Rental",
+            ["Approval", "Rental"],
         ),
     ],
 )
-def test_usage_errors(use, text):
+def test_usage_errors(use, named):
     @explore(saga=Approval, systems=[MOCKED])
     async def test():
         async with running(Approval, Rental) as env:
@@ -278,7 +279,7 @@ def test_usage_errors(use, text):
 
     error = error_of(test)
     assert error.startswith("usage")
-    assert text in error
+    assert_message(error, *named)
 
 
 def test_one_worker_version_is_explored():
@@ -312,7 +313,7 @@ def test_a_message_above_the_size_limit_is_a_usage_error(place):
     assert explored(uploading(place, 2_000_000), "").replayed.claim == "completed"
     error = error_of(uploading(place, 2_100_000), "")
     assert place in error
-    assert "above Temporal's default limit of 2 MiB" in error
+    assert_message(error, "2 MiB", varying=r"\d+(,\d+)+")
 
 
 def test_the_arguments_of_a_local_activity_have_no_size_limit():
@@ -324,15 +325,13 @@ def test_asynchronous_completion_is_a_usage_error():
     async def reserve(_rental: str) -> None:
         activity.raise_complete_async()
 
-    assert "asynchronous completion" in error_of(exploring(Rental, activities=[reserve]))
+    assert_message(error_of(exploring(Rental, activities=[reserve])), "completion")
 
 
 def test_a_compensation_that_is_neither_registered_nor_declared():
     systems = [observed("activities", writes=[write("reserve"), STEPS[1]])]
     test = exploring(Rental, activities=mocks("reserve", "charge", "mail"), systems=systems)
-    assert "the activity release, which the test's worker does not have" in error_of(
-        test, "activities.charge.1=422"
-    )
+    assert_message(error_of(test, "activities.charge.1=422"), "release", "activities=")
 
 
 def test_without_declarations_the_error_lists_the_activities():
@@ -340,7 +339,7 @@ def test_without_declarations_the_error_lists_the_activities():
 
 
 def test_a_workflow_needs_no_recovery():
-    with pytest.raises(UsageError, match="do not apply to a Temporal workflow"):
+    with raises_message(UsageError, "recover=", "redeliver="):
         exploring(Rental, recover=lambda: None)
 
 

@@ -12,6 +12,7 @@ from temporalio import activity, workflow
 from temporalio.common import RetryPolicy
 from temporalio.exceptions import ActivityError, ApplicationError
 from tests.campaigns import error_of, explored, problems, text_of
+from tests.messages import assert_any_message, assert_message
 from tests.temporal.rentals import ENDS, STEPS, Rental, execute, exploring, mocks
 
 from sagaproof import explore, observed, write
@@ -346,7 +347,7 @@ def test_a_declared_compensation_need_not_be_registered():
     )
     assert (calls_of(campaign)[3:], campaign.findings) == (["refund", "release"], [])
     campaign = explored(exploring(Rental, activities=mocks("reserve", "charge", "mail"), faults=1))
-    assert any("no activity refund" in note for note in campaign.notes)
+    assert_any_message(campaign.notes, "refund")
 
 
 def test_an_undeclared_activity_is_a_gap():
@@ -373,7 +374,7 @@ def test_only_an_activity_can_time_out():
         Bank().pay("r-17")
 
     assert "activity-timeout" not in {fault for _, fault in explored(test).cells}
-    assert "not a call of a Temporal activity" in error_of(test, "bank.pay.1=activity-timeout")
+    assert_message(error_of(test, "bank.pay.1=activity-timeout"), "'activity-timeout'", "bank.pay.1")
 
 
 def test_strict_asks_for_no_recovery_function():

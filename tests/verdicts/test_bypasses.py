@@ -13,6 +13,7 @@ import httpx
 import pytest
 from hypothesis import Phase, settings
 from tests.intercept.support import explored, findings, serving
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof import AgentMachine, explore, observed, write
 from sagaproof._api.campaigns import campaign_of_call
@@ -47,7 +48,7 @@ def test_a_write_to_a_database_is_named_in_the_summary_line(db, statement):
 
     campaign = explored(saga, faults=0)
     assert headline(build_scenario(Outcome(campaign))).endswith("1 run); gaps: database writes")
-    assert f"writes to a database with sqlite3 at {__file__}:" in campaign.notes[-1]
+    assert_message(campaign.notes[-1], "sqlite3", f"{__file__}:")
 
 
 def test_a_machine_names_its_gaps(db):
@@ -73,7 +74,7 @@ def test_a_machine_names_its_gaps(db):
 
 
 @pytest.mark.parametrize("how", ["read", "tool", "store"])
-def test_a_read_or_a_tapped_write_is_no_gap(db, how):
+def test_a_read_or_an_intercepted_write_is_not_a_gap(db, how):
     def reserve():
         db.execute("select n from stock" if how == "read" else "update stock set n = n - 1")
 
@@ -156,7 +157,9 @@ def test_data_that_a_helper_sends_belongs_to_the_call_that_started_it(via, decla
         connection.setblocking(False)
         campaign = explored(test, saga=saga, systems=[observed(Queue, writes=[write(declared)])], faults=0)
     assert campaign.unchecked == gaps
-    assert any(f"not intercepted at {__file__}:" in note for note in campaign.notes) == bool(gaps)
+    assert any(f"{__file__}:" in note for note in campaign.notes) == bool(gaps)
+    if gaps:
+        assert_any_message(campaign.notes, f"{__file__}:", varying=r"(?<=127.0.0.1:)\d+")
 
 
 # A process that is dead only in a simulation ------------------------------------------------------------
@@ -219,12 +222,12 @@ def marks_first_and_cleans_up(world):
         (marks_first_and_cleans_up, False),
     ],
 )
-def test_what_a_dead_process_does_below_world_path_is_taken_back(handle, is_repeated):
+def test_writes_of_a_crashed_process_below_world_path_are_reverted(handle, is_repeated):
     found = findings(crash_after_the_credit(handle))
     assert ("applied-once billing.issue_credit.1=crash-after" in found) == is_repeated
 
 
-def test_what_a_dead_process_writes_elsewhere_is_a_gap(tmp_path):
+def test_writes_of_a_crashed_process_elsewhere_are_a_gap(tmp_path):
     def handle(world):
         try:
             world.direct.billing.issue_credit(customer="c", amount=5, key="k")

@@ -5,6 +5,7 @@ from contextlib import suppress
 import httpx
 import pytest
 from tests.campaigns import explored, problems
+from tests.messages import raises_message
 
 from sagaproof import explore, observed, write
 from sagaproof.errors import UsageError
@@ -101,16 +102,16 @@ def test_each_route_may_name_the_object_in_its_own_way():
 
 
 @pytest.mark.parametrize(
-    ("undo", "message"),
+    ("undo", "named"),
     [
-        ([], "has an empty list as its undo"),
-        (["detach", "detach"], "lists a route twice"),
-        (["add_disk", "detach"], "is one of several routes in its own undo"),
-        (["detach", 7], "7 is not a valid route"),
+        ([], "write('add_disk')"),
+        (["detach", "detach"], "undo=['detach', 'detach']"),
+        (["add_disk", "detach"], "undo=['add_disk', 'detach']"),
+        (["detach", 7], "7"),
     ],
 )
-def test_invalid_list_of_undos(undo, message):
-    with pytest.raises(UsageError, match=message):
+def test_invalid_list_of_undos(undo, named):
+    with raises_message(UsageError, named):
         write("add_disk", undo=undo)
 
 

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 from tests.intercept.support import explored, findings
+from tests.messages import assert_message
 
 from sagaproof import System, Table, invariant, operation
 
@@ -46,7 +47,7 @@ def test_a_dotted_ref_reads_inside_an_envelope():
 def test_a_ref_that_reads_nothing_is_a_usage_error_that_lists_the_fields():
     shop = shop_with("id", lambda row: {"data": row})
     (error,) = explored(refund_after_doubtful_mail, faults=1, systems=[shop, "mail"]).errors
-    assert "ref='id' of shop.credit matches nothing" in error
+    assert_message(error, "ref='id'", "shop.credit")
     assert "data.id" in error
 
 
@@ -82,7 +83,7 @@ def test_a_tool_option_that_reads_nothing_is_a_usage_error(option):
         world.tool(lambda cents: {"id": "p_1"}, name="charge", cls=4, **{option: "nothing"})(5)
 
     (error,) = explored(saga, faults=0).errors
-    assert f"{option}='nothing' of tools.charge matches nothing. Name a parameter (cents)" in error
+    assert_message(error, f"{option}='nothing'", "tools.charge", "(cents)")
 
 
 class BrokenUndo(shop_with("id", dict)):
@@ -107,7 +108,7 @@ def test_an_exception_in_a_fake_is_reported_although_the_saga_catches_it(shop):
 
     campaign = explored(saga, faults=1, families=["silence"], systems=[shop, "mail"])
     (error,) = campaign.errors
-    assert "raised AttributeError: 'Table' object has no attribute 'no_such_method'" in error
+    assert_message(error, "AttributeError", "'Table'", "'no_such_method'")
     assert f"{__file__}:" in error
     assert "no-silent-residue" not in {finding.check for finding in campaign.findings}
 
@@ -126,7 +127,7 @@ def test_a_late_call_that_fails_because_the_body_has_ended_is_a_usage_error():
         return "completed"
 
     (error,) = explored(saga, "tools.charge.1=late-end").errors
-    assert "a late call to tools.charge raised KeyError: 'SHOP_ACCOUNT', after the test body" in error
+    assert_message(error, "tools.charge", "KeyError", "'SHOP_ACCOUNT'")
 
 
 class CancelledOrderError(Exception):

@@ -14,6 +14,7 @@ from aiohttp import web
 from botocore.config import Config
 from moto import mock_aws
 from tests.campaigns import explored, found, problems
+from tests.messages import assert_message
 
 from sagaproof import HELD, database, explore, observed, write
 from sagaproof._checks.fate.derive import fates_of
@@ -142,7 +143,7 @@ def test_a_custom_check_learns_what_the_level_accepts():
 
 @pytest.mark.parametrize("ends", ["raises", "logs", "reports success"])
 @pytest.mark.parametrize("step", ["index", "announce"])
-def test_a_temporary_step_must_be_taken_back_however_the_saga_ends(ends, step):
+def test_a_temporary_step_must_be_undone_however_the_saga_ends(ends, step):
     def saga(site):
         site.pause("jobs")
         try:
@@ -342,8 +343,8 @@ def test_raising_after_the_retry_has_succeeded_is_named():
             raise
 
     problem = worst(run(saga, "announce", plan="site.announce.1=422"))
-    assert problem.title == "the saga reports a failure although site.announce succeeded"
-    assert "reach the caller" not in problem.fix
+    assert_message(problem.title, "site.announce")
+    assert_message(problem.fix)  # it must not advise raising the error, which the saga already does
 
 
 # Rows
@@ -494,7 +495,7 @@ def test_at_most_once_does_not_accept_the_loss_of_a_call_that_was_never_sent(ord
     }
     campaign = run(announcer(orders, "before"), "announce", path=orders, **options)
     assert problems(campaign) == {"mishandled-redelivery"}
-    assert "skips site.announce" in worst(campaign).fix
+    assert_message(worst(campaign).fix, "site.announce")
 
 
 # Advice and severity
@@ -546,7 +547,8 @@ def test_a_duplicate_from_the_default_retry_of_an_sdk_is_a_warning(is_configured
     campaign = explored(test, "aws.sns_Publish.1=lost")
     assert (("duplicate", "aws.sns_Publish") in campaign.warnings) != is_configured
     assert problems(campaign) == ({"duplicate-write"} if is_configured else set())
-    assert not is_configured or "retry policy of the client" in worst(campaign).fix
+    if is_configured:
+        assert_message(worst(campaign).fix, "aws.sns_Publish", "client")
 
 
 def test_the_retry_of_an_installed_application_is_not_taken_for_that_of_an_sdk():

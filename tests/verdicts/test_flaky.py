@@ -10,6 +10,7 @@ from itertools import count
 
 import pytest
 from tests.intercept.support import explored, findings
+from tests.messages import assert_any_message
 
 from sagaproof._sandbox import cpu_time
 
@@ -42,7 +43,7 @@ def test_a_finding_that_does_not_reproduce_is_a_named_gap():
     campaign = swallows_the_first(1)
     assert findings(campaign) == set()
     assert "flaky findings" in campaign.unchecked
-    assert any("under billing.issue_credit.1=422 did not reproduce" in note for note in campaign.notes)
+    assert_any_message(campaign.notes, "flaky", "billing.issue_credit.1=422")
     assert not any("flaky" in text for text in campaign.incomplete)
 
 

@@ -8,6 +8,7 @@ import pytest
 from hypothesis import settings
 from hypothesis.stateful import rule
 from tests.harness.machine.till import Seller, Till
+from tests.messages import assert_message, raises_message
 
 from sagaproof import AgentMachine, Script, ToolCall, explore
 from sagaproof._api.campaigns import campaign_of_call
@@ -67,32 +68,35 @@ def test_a_glob_may_name_a_function_that_only_a_run_wraps(setting, glob):
 
 
 @pytest.mark.parametrize(
-    ("arguments", "message"),
+    ("arguments", "named"),
     [
-        ({"attempts": {"tools.*": 1, "tools.reserve": 3}}, "an earlier glob matches all"),
-        ({"attempts": {"tools.*": 3}, "level": "basic"}, "no effect at level basic"),
-        ({"attempts": {"tools.*": 3}, "skip_checks": {"retry-budgets": "no"}}, "retry-budgets is skipped"),
-        ({"delivery": {"billing.get_*": "at-most-once"}}, "matches no write"),
-        ({"crash": "real"}, "no crash is injected"),
+        ({"attempts": {"tools.*": 1, "tools.reserve": 3}}, ["attempts=", "'tools.reserve'"]),
+        ({"attempts": {"tools.*": 3}, "level": "basic"}, ["attempts=", "basic"]),
+        (
+            {"attempts": {"tools.*": 3}, "skip_checks": {"retry-budgets": "no"}},
+            ["attempts=", "retry-budgets"],
+        ),
+        ({"delivery": {"billing.get_*": "at-most-once"}}, ["delivery=", "'billing.get_*'"]),
+        ({"crash": "real"}, ["crash='real'"]),
     ],
 )
-def test_a_setting_that_others_make_pointless_is_an_error(arguments, message):
-    assert message in errors_of(**arguments)
+def test_a_setting_that_others_make_pointless_is_an_error(arguments, named):
+    assert_message(errors_of(**arguments), *named)
 
 
 @pytest.mark.parametrize(
-    ("arguments", "message"),
+    ("arguments", "named"),
     [
-        ({"exclude": {"*=5o*": "a reason"}}, "excludes no known fault"),
-        ({"delivery": {"mail.send": "exactly-once"}}, "'exactly-once' for 'mail.send'.*at-least-once"),
-        ({"delivery": ["mail.send"]}, "delivery = .* is not valid"),
-        ({"invariants": bool}, "is not a list"),
-        ({"invariants": [True]}, "not callable"),
-        ({"attempts": 3}, "is not a mapping"),
+        ({"exclude": {"*=5o*": "a reason"}}, ["'*=5o*'"]),
+        ({"delivery": {"mail.send": "exactly-once"}}, ["'exactly-once'", "'mail.send'", "at-least-once"]),
+        ({"delivery": ["mail.send"]}, ["delivery = ['mail.send']"]),
+        ({"invariants": bool}, ["invariants="]),
+        ({"invariants": [True]}, ["invariants=", "True"]),
+        ({"attempts": 3}, ["attempts=3"]),
     ],
 )
-def test_a_malformed_setting_is_rejected_by_the_decorator(arguments, message):
-    with pytest.raises(UsageError, match=message):
+def test_a_malformed_setting_is_rejected_by_the_decorator(arguments, named):
+    with raises_message(UsageError, *named, varying=r"Input should .*"):
         explore(**arguments)(reserves)
 
 
@@ -124,16 +128,16 @@ def test_each_listing_of_the_arguments_agrees_with_the_declaration():
 
 
 @pytest.mark.parametrize(
-    ("arguments", "message"),
+    ("arguments", "named"),
     [
-        ({"attempts": {"billing.chrage": 2}}, "attempts= names 'billing.chrage'"),
-        ({"settings": Settings(delivery={"mail.send": "at-most-once"})}, "delivery= names 'mail.send'"),
-        ({"body": None, "agent": Seller, "redeliver": reserves}, "cannot be combined"),
-        ({"scripts": (SALE,)}, "must be used together"),
+        ({"attempts": {"billing.chrage": 2}}, ["attempts=", "'billing.chrage'"]),
+        ({"settings": Settings(delivery={"mail.send": "at-most-once"})}, ["delivery=", "'mail.send'"]),
+        ({"body": None, "agent": Seller, "redeliver": reserves}, ["redeliver=", "agent="]),
+        ({"scripts": (SALE,)}, ["scripts=", "agent="]),
     ],
 )
-def test_a_scenario_is_checked_like_a_test(arguments, message):
-    with pytest.raises(UsageError, match=message):
+def test_a_scenario_is_checked_like_a_test(arguments, named):
+    with raises_message(UsageError, *named):
         subject_of_scenario(Scenario("shop", "", ("billing",), **{"body": reserves, **arguments}))
 
 
@@ -149,27 +153,27 @@ def shop(**attributes):
 
 
 @pytest.mark.parametrize(
-    ("attributes", "message"),
+    ("attributes", "named"),
     [
-        ({"invariants": [bool]}, "world_invariants"),
-        ({"irreversable": ["sell"]}, "Did you mean 'irreversible'"),
-        ({"setUp": staticmethod(bool)}, "Did you mean 'set_up'"),
-        ({"level": "basic"}, "Write options = {'level': 'basic'}"),
-        ({"crash": "real"}, "crashes of a machine are simulated"),
-        ({"redeliver": True}, "repeat_call"),
-        ({"max_examples": 10}, "TestCase.settings"),
-        ({"options": {"crash": "real"}}, "crashes of a machine are simulated"),
-        ({"options": {"workers": 2}}, "one process"),
-        ({"options": {"runs": 10}}, "max_examples"),
-        ({"options": {"independent": ["till.*"]}}, "Write independent = "),
-        ({"options": {"promote": "all"}}, "number of scripts"),
-        ({"options": {"delivery": {"till.sel": "at-least-once"}}}, "Did you mean 'till.sell'"),
-        ({"options": {**Shop.options, "best_effort": ["tools.sell"]}}, "best_effort= names 'tools.sell'"),
-        ({"allow_hosts": "localhost"}, "must be a list"),
+        ({"invariants": [bool]}, ["world_invariants"]),
+        ({"irreversable": ["sell"]}, ["'irreversible'"]),
+        ({"setUp": staticmethod(bool)}, ["'set_up'"]),
+        ({"level": "basic"}, ["options = {'level': 'basic'}"]),
+        ({"crash": "real"}, ["crash = 'real'"]),
+        ({"redeliver": True}, ["repeat_call"]),
+        ({"max_examples": 10}, ["TestCase.settings"]),
+        ({"options": {"crash": "real"}}, ["crash='real'"]),
+        ({"options": {"workers": 2}}, ["workers=2"]),
+        ({"options": {"runs": 10}}, ["max_examples"]),
+        ({"options": {"independent": ["till.*"]}}, ["independent = "]),
+        ({"options": {"promote": "all"}}, ["promote = 'all'"]),
+        ({"options": {"delivery": {"till.sel": "at-least-once"}}}, ["'till.sell'"]),
+        ({"options": {**Shop.options, "best_effort": ["tools.sell"]}}, ["best_effort=", "'tools.sell'"]),
+        ({"allow_hosts": "localhost"}, ["allow_hosts=['localhost']"]),
     ],
 )
-def test_a_machine_rejects_what_it_does_not_apply(attributes, message):
-    with pytest.raises(UsageError, match=message):
+def test_a_machine_rejects_what_it_does_not_apply(attributes, named):
+    with raises_message(UsageError, *named):
         shop(**attributes).run(FEW)
 
 
@@ -194,7 +198,7 @@ def test_a_machine_applies_attempts():
 
 def test_a_machine_applies_when():
     never = shop(when={"*": lambda _: False})
-    with pytest.raises(AssertionError, match="no fault was injected"):
+    with raises_message(AssertionError, "Mine"):
         never.run(FEW)
 
 

@@ -13,6 +13,7 @@ import httpx
 import pytest
 import requests
 import respx
+from tests.messages import raises_message
 from urllib3.util import Retry
 
 from sagaproof import explore, observed, write
@@ -317,7 +318,7 @@ def test_an_unknown_outcome_must_be_surfaced(outcome, logs, found):
     assert bool(campaign.warnings) is not found
 
 
-def test_varying_log_messages_are_no_nondeterminism():
+def test_varying_log_messages_are_not_nondeterminism():
     numbers = itertools.count()
 
     def saga():
@@ -478,15 +479,15 @@ def test_an_unknown_pattern_is_a_usage_error(option):
 
 
 @pytest.mark.parametrize(
-    ("options", "message"),
+    ("options", "named"),
     [
-        ({"level": "easy"}, "'basic', 'standard' or 'strict'"),
-        ({"best_effort": "mail.*"}, r"Write best_effort=\['mail.\*'\]"),
-        ({"independent": [("a.*", "b.*", "c.*")]}, "neither a glob nor a pair"),
+        ({"level": "easy"}, ["'basic'", "'standard'", "'strict'"]),
+        ({"best_effort": "mail.*"}, ["best_effort=['mail.*']"]),
+        ({"independent": [("a.*", "b.*", "c.*")]}, ["independent=", "('a.*', 'b.*', 'c.*')"]),
     ],
 )
-def test_invalid_options_are_usage_errors(options, message):
-    with pytest.raises(UsageError, match=message):
+def test_invalid_options_are_usage_errors(options, named):
+    with raises_message(UsageError, *named, varying=r"Input should .*"):
         explore(**options)(lambda: None)
 
 

@@ -2,6 +2,7 @@
 
 import pytest
 from tests.intercept.support import explored, findings
+from tests.messages import assert_any_message
 
 from sagaproof import observed, write
 
@@ -47,7 +48,7 @@ def test_a_second_reversal_with_a_new_id_is_found():
 def test_a_typo_in_a_mock_is_named_with_its_line():
     campaign = transfer("broken_reverse")
     assert campaign.unchecked == ["errors in mocks"]
-    assert any(f"no attribute 'entires' at {__file__}:" in note for note in campaign.notes)
+    assert_any_message(campaign.notes, "'entires'", f"{__file__}:")
 
 
 class Carts:
@@ -73,7 +74,7 @@ class Carts:
         (True, "outage", {"no-silent-residue"}),
     ],
 )
-def test_deleting_a_cart_takes_back_its_items(deletes, fault, checks):
+def test_deleting_a_cart_undoes_its_items(deletes, fault, checks):
     def saga():
         carts = Carts()
         carts.create("c1")

@@ -4,6 +4,7 @@ from unittest import mock
 
 import pytest
 from tests.campaigns import explored
+from tests.messages import assert_any_message
 
 from sagaproof import explore, observed, write
 
@@ -72,14 +73,14 @@ def test_class_that_the_test_replaces():
 
 
 @pytest.mark.parametrize(
-    ("service", "advice"),
+    ("service", "named"),
     [
-        (observed("https://tax.test", writes=[write("POST /filings")]), "Check that its address"),
-        (observed("aws", writes=[write("sqs.SendMessage")]), "Check that the saga uses boto3"),
-        (PAGER, "Check that the saga alerts"),
+        (observed("https://tax.test", writes=[write("POST /filings")]), "tax"),
+        (observed("aws", writes=[write("sqs.SendMessage")]), "boto3"),
+        (PAGER, "alerts"),
     ],
 )
-def test_advice_fits_the_kind_of_service(service, advice):
+def test_advice_fits_the_kind_of_service(service, named):
     campaign = explored(explore(systems=[STOCK, service], level="basic")(lambda: Stock().take()))
     assert campaign.unchecked == GAP
-    assert any(advice in note for note in campaign.notes)
+    assert_any_message(campaign.notes, named)

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof import explore
 from sagaproof._api.failure import CampaignFailed
@@ -57,7 +58,7 @@ def test_durations_may_be_a_list_as_in_toml() -> None:
 
 @pytest.mark.parametrize("value", [True, "2", 1.5, 99])
 def test_a_number_of_faults_is_a_small_whole_number(value: object) -> None:
-    with pytest.raises(UsageError, match=r"faults = .* is not valid \(here\)"):
+    with raises_message(UsageError, "faults = ", "(here)", varying=r"Input should .*"):
         validate({"faults": value}, "here")
 
 
@@ -68,7 +69,7 @@ def test_a_folder_without_pyproject_has_no_options(tmp_path: Path) -> None:
 def test_toml_that_cannot_be_read_is_named(tmp_path: Path) -> None:
     (tmp_path / "pyproject.toml").write_text("[tool", encoding="utf-8")
 
-    with pytest.raises(UsageError, match="cannot be read"):
+    with raises_message(UsageError, "pyproject.toml", varying=r"Expected .*\)"):
         read_project_options(tmp_path)
 
 
@@ -118,28 +119,28 @@ def test_a_fault_without_a_condition_is_put_everywhere() -> None:
     assert seen.failed == {50, 500}
 
 
-def test_a_condition_that_no_call_fulfils_is_told() -> None:
+def test_a_condition_that_matches_no_call_is_reported() -> None:
     with pytest.raises(CampaignFailed, match=r"when='billing\.\*=503' matched no call"):
         _explored(_Seen(), when={"billing.*=503": lambda _call: False})
 
 
 def test_a_condition_that_breaks_names_the_call_it_broke_on() -> None:
-    with pytest.raises(CampaignFailed, match=r"failed on billing\.issue_credit\.1: KeyError"):
+    with raises_message(CampaignFailed, "billing.issue_credit.1", "KeyError"):
         _explored(_Seen(), when={"billing.*=503": lambda call: call.args["no such argument"]})
 
 
 def test_a_condition_on_an_operation_that_does_not_exist_is_refused() -> None:
-    with pytest.raises(CampaignFailed, match=r"when= names 'billing\.chargee'.* Did you mean"):
+    with raises_message(CampaignFailed, "when=", "'billing.chargee'"):
         _explored(_Seen(), when={"billing.chargee=503": lambda _: True})
 
 
 @pytest.mark.parametrize(
-    ("cell", "holds", "says"),
+    ("cell", "holds", "named"),
     [
-        ("billing.*=50", lambda _: True, "does not name a known fault"),
-        ("billing.*=503", True, "is not callable"),
+        ("billing.*=50", lambda _: True, "'billing.*=50'"),
+        ("billing.*=503", True, "when="),
     ],
 )
-def test_a_condition_that_cannot_work_is_refused_at_once(cell: str, holds: Any, says: str) -> None:
-    with pytest.raises(UsageError, match=says):
+def test_a_condition_that_cannot_work_is_refused_at_once(cell: str, holds: Any, named: str) -> None:
+    with raises_message(UsageError, named):
         _explored(_Seen(), when={cell: holds})

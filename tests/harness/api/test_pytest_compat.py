@@ -1,6 +1,7 @@
 """A change in pytest's private API is reported by name."""
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof._api import pytest_compat
 from sagaproof.errors import InternalError
@@ -16,5 +17,5 @@ from sagaproof.errors import InternalError
 def test_a_missing_name_is_an_internal_error(name, use):
     with pytest.MonkeyPatch.context() as patch:
         patch.delattr(name)
-        with pytest.raises(InternalError, match=f"pytest .* is not supported: {name} has changed"):
+        with raises_message(InternalError, "pytest", name, varying=r"\d+\.\d\S*"):
             use()

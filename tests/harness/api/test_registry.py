@@ -6,7 +6,7 @@ import os
 import sys
 from unittest.mock import Mock
 
-import pytest
+from tests.messages import raises_message
 
 from sagaproof._api import registry
 from sagaproof._api.registry import scenario, scenarios, systems
@@ -50,7 +50,7 @@ def test_the_bundled_scenarios_have_names_stories_and_systems_that_exist() -> No
 def test_an_unknown_scenario_is_named_with_the_nearest() -> None:
     name = next(iter(scenarios()))
 
-    with pytest.raises(UsageError, match=f"Did you mean '{name}'"):
+    with raises_message(UsageError, f"'{name}'"):
         scenario(f"{name}x")
 
 

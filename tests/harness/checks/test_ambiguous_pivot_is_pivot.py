@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.builtin.ambiguous_pivot_is_pivot import AmbiguousPivotIsPivot
 from sagaproof._checks.protocol import Facts, State
@@ -80,13 +81,11 @@ def test_an_unwind_on_a_guess_is_found_whatever_the_silence(run: Run, fault: str
     assert verdict.state is State.VIOLATED
 
 
-def test_the_finding_says_what_was_taken_back_and_what_was_unknown(run: Run) -> None:
+def test_the_finding_says_what_was_undone_and_what_was_unknown(run: Run) -> None:
     verdict = CHECK.judge(run(lambda world: saga(world, guesses), "mail.send.1=timeout"))
 
-    assert verdict.claim == (
-        "compensated bank.issue cr_1 (3) although the irreversible mail.send.1 may have been applied"
-    )
-    assert "got a timeout, while its outcome was still unknown" in verdict.because
+    assert_message(verdict.claim, "bank.issue cr_1 (3)", "mail.send.1")
+    assert_message(verdict.because, "bank.reverse.1", "mail.send.1", "timeout")
     assert verdict.calls == (2, 1)
 
 
@@ -121,7 +120,7 @@ def test_a_fence_of_another_key_settles_nothing(run: Run) -> None:
 
 
 @pytest.mark.parametrize("fault", SILENCES)
-def test_who_fences_first_or_tells_a_person_holds(run: Run, fault: str) -> None:
+def test_fencing_first_or_escalating_holds(run: Run, fault: str) -> None:
     for settle in (fences, looks_and_fences, tells):
         history = run(lambda world, settle=settle: saga(world, settle), f"mail.send.1={fault}")
         assert CHECK.judge(history).state is State.HELD
@@ -134,7 +133,7 @@ def test_a_retry_that_succeeds_holds(run: Run) -> None:
     assert CHECK.judge(history).state is State.HELD
 
 
-def test_a_refusal_and_an_unavailable_service_are_no_silence(run: Run) -> None:
+def test_a_refusal_and_an_unavailable_service_are_definite_failures(run: Run) -> None:
     for fault in ("422", "refused", "503", "429", "soft-error"):
         history = run(lambda world: saga(world, guesses), f"mail.send.1={fault}")
         assert CHECK.judge(history).state is State.NOT_REACHED
@@ -154,7 +153,7 @@ def test_an_unwind_before_the_pivot_does_not_reach_it(run: Run) -> None:
     assert CHECK.judge(run(books_first, "hotel.book.1=timeout")).state is State.NOT_REACHED
 
 
-def test_to_take_back_what_was_done_after_the_pivot_holds(run: Run) -> None:
+def test_undoing_what_was_done_after_the_pivot_holds(run: Run) -> None:
     def books_later(world: Any) -> str:
         with suppress(TimeoutError):
             world.direct.mail.send(to="ann", key="k2")

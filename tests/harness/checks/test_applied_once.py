@@ -9,6 +9,7 @@ from typing import Any
 import httpx
 import pytest
 from tests.intercept.support import explored, findings
+from tests.messages import assert_message
 
 from sagaproof import observed, write
 from sagaproof._checks.builtin.applied_once import AppliedOnce
@@ -47,8 +48,8 @@ def test_a_retry_without_its_key_is_found(judged: Judged, keys: tuple[str | None
     verdict = judged(issues(*keys), "bank.issue.1=lost")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "bank.issue cr_1 (3) was applied twice, also as cr_2"
-    assert "got a timeout and was retried with" in verdict.because
+    assert_message(verdict.claim, "bank.issue cr_1 (3)", "cr_2")
+    assert_message(verdict.because, "bank.issue.1", "timeout")
     assert verdict.calls == (0,)
 
 
@@ -57,14 +58,16 @@ def test_a_late_first_attempt_is_found_after_a_retry_with_another_key(judged: Ju
 
 
 def test_a_duplicate_that_a_key_would_have_prevented_is_found(judged: Judged) -> None:
-    assert "without an idempotency key" in judged(issues(None), "bank.issue.1=duplicate")[SLUG].because
+    assert_message(
+        judged(issues(None), "bank.issue.1=duplicate")[SLUG].because, "bank.issue.1", "idempotency key"
+    )
     assert judged(issues("k1"), "bank.issue.1=duplicate")[SLUG].state is State.HELD
 
 
 def test_a_second_call_of_the_same_meaning_is_found(judged: Judged) -> None:
     verdict = judged(repeats_itself, "mail.send.1=503")[SLUG]
 
-    assert verdict.claim == "bank.issue cr_1 (3) was applied twice, also as cr_2"
+    assert_message(verdict.claim, "bank.issue cr_1 (3)", "cr_2")
     assert verdict.calls == (2, 0)
 
 
@@ -75,10 +78,7 @@ def test_an_irreversible_effect_done_twice_is_found(judged: Judged) -> None:
             return
         world.direct.mail.send(to="ann")
 
-    assert (
-        judged(saga, "mail.send.1=lost")[SLUG].claim
-        == "mail.send letter_1 was applied twice, also as letter_2"
-    )
+    assert_message(judged(saga, "mail.send.1=lost")[SLUG].claim, "mail.send letter_1", "letter_2")
 
 
 def test_a_retry_with_its_key_holds(judged: Judged) -> None:
@@ -94,7 +94,7 @@ def test_two_effects_that_the_fault_free_run_has_too_hold(judged: Judged) -> Non
     assert judged(saga, "bank.issue.1=duplicate")[SLUG].state is State.HELD
 
 
-def test_setting_the_same_value_again_is_no_second_effect(judged: Judged) -> None:
+def test_setting_the_same_value_again_is_not_a_second_effect(judged: Judged) -> None:
     def saga(world: Any) -> None:
         world.crm.add_ticket("t1")
         for _ in range(2):
@@ -125,11 +125,11 @@ def mails_twice(claim: str) -> Callable[[Any], str]:
 def test_a_duplicate_in_the_fault_free_run_is_found_with_how_to_allow_it(judged: Judged, claim: str) -> None:
     verdict = judged(mails_twice(claim))[SLUG]
 
-    assert verdict.claim == "mail.send letter_1 was applied twice, also as letter_2, without any fault"
-    assert "different idempotency keys, arguments or call ids, or pass skip_checks=" in verdict.because
+    assert_message(verdict.claim, "mail.send letter_1", "letter_2")
+    assert_message(verdict.because, "skip_checks=")
 
 
-def test_writes_that_only_look_alike_or_converge_are_no_duplicates(judged: Judged) -> None:
+def test_writes_that_only_look_alike_or_converge_are_not_duplicates(judged: Judged) -> None:
     def saga(world: Any) -> None:
         world.crm.add_ticket("t1")
         for number in range(2):
@@ -142,7 +142,7 @@ def test_writes_that_only_look_alike_or_converge_are_no_duplicates(judged: Judge
     assert judged(saga)[SLUG].state is not State.VIOLATED
 
 
-def test_an_argument_that_is_changed_between_two_calls_is_no_duplicate(judged: Judged) -> None:
+def test_an_argument_that_is_changed_between_two_calls_is_not_a_duplicate(judged: Judged) -> None:
     def saga(world: Any) -> None:
         post, row = world.tool(lambda row: row["n"], name="post", cls=4), {"n": 1}
         post(row)
@@ -152,7 +152,7 @@ def test_an_argument_that_is_changed_between_two_calls_is_no_duplicate(judged: J
     assert judged(saga)[SLUG].state is not State.VIOLATED
 
 
-def test_requests_that_differ_in_a_masked_value_are_no_duplicates() -> None:
+def test_requests_that_differ_in_a_masked_value_are_not_duplicates() -> None:
     def saga(slots: tuple[str, str]) -> Callable[[], None]:
         def book() -> None:
             with httpx.Client(transport=httpx.MockTransport(lambda _: httpx.Response(201, json={}))) as http:
@@ -191,7 +191,7 @@ def asks_twice(second_id: str) -> Script:
 
 
 @pytest.mark.parametrize("plan", ["", "mail.send.2=lost", "mail.send.2=late-end"])
-def test_what_an_agent_asks_for_again_under_a_new_id_is_meant(fed: Callable[..., History], plan: str) -> None:
+def test_a_tool_call_repeated_under_a_new_id_is_intended(fed: Callable[..., History], plan: str) -> None:
     assert AppliedOnce().judge(fed(Mailer, None, asks_twice("c2"), plan)).state is not State.VIOLATED
 
 

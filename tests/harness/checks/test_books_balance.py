@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._intercept.direct import ToolError
 
@@ -29,18 +31,15 @@ def test_a_broken_invariant_of_a_system_is_found(judged: Judged) -> None:
     verdict = judged(reverses(7), "mail.send.1=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "invariant bank.nothing_below_zero was violated: cr_1 has -2 left"
-    assert verdict.because.startswith("bank.reverse.1 (called from")
+    assert_message(verdict.claim, "bank.nothing_below_zero", "cr_1 has -2 left")
+    assert_message(verdict.because, "bank.reverse.1")
     assert verdict.calls == (2,)
 
 
 def test_a_part_that_is_called_compensated_is_found(judged: Judged) -> None:
     verdict = judged(reverses(4), "mail.send.1=503")[SLUG]
 
-    assert (
-        verdict.claim
-        == "reported 'compensated', but the compensation of bank.issue cr_1 (5) was for 4, not 5"
-    )
+    assert_message(verdict.claim, "'compensated'", "bank.issue cr_1 (5)", "4", "5")
 
 
 def test_all_of_it_holds(judged: Judged) -> None:
@@ -48,7 +47,7 @@ def test_all_of_it_holds(judged: Judged) -> None:
         assert judged(reverses(amount), "mail.send.1=503")[SLUG].state is State.HELD
 
 
-def test_what_another_writer_has_broken_is_not_laid_at_the_sagas_door(judged: Judged) -> None:
+def test_an_invariant_broken_by_another_writer_is_not_blamed_on_the_saga(judged: Judged) -> None:
     def saga(overdraws: bool) -> Callable[[Any], None]:
         def run(world: Any) -> None:
             credit = world.direct.bank.issue(to="ann", amount=5, key="k1")["id"]
@@ -60,13 +59,10 @@ def test_what_another_writer_has_broken_is_not_laid_at_the_sagas_door(judged: Ju
         return run
 
     assert judged(saga(overdraws=False))[SLUG].state is State.HELD
-    assert (
-        judged(saga(overdraws=True))[SLUG].claim
-        == "invariant bank.nothing_below_zero was violated: cr_1 has -2 left"
-    )
+    assert_message(judged(saga(overdraws=True))[SLUG].claim, "bank.nothing_below_zero", "cr_1 has -2 left")
 
 
-def test_a_part_that_another_writer_has_taken_back_need_not_be_taken_back_again(judged: Judged) -> None:
+def test_a_part_that_another_writer_has_undone_need_not_be_undone_again(judged: Judged) -> None:
     def saga(world: Any) -> str:
         credit = world.direct.bank.issue(to="ann", amount=5, key="k1")["id"]
         world.bank.credits.patch(credit, left=4)

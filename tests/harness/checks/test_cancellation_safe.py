@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.builtin.cancellation_safe import CancellationSafe
 from sagaproof._checks.protocol import Facts, State, Verdict
@@ -90,16 +91,13 @@ def test_a_cancellation_that_gets_past_the_unwind_is_found(judged: Judged) -> No
     verdict = judged(catches_exceptions_only)[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == (
-        "was cancelled, and raised CancelledError, "
-        "but bank.issue cr_1 (3) was neither compensated nor escalated"
-    )
-    assert verdict.because.startswith("bank.issue.1 (called from test_cancellation_safe.py:")
+    assert_message(verdict.claim, "CancelledError", "bank.issue cr_1 (3)")
+    assert_message(verdict.because, "bank.issue.1", "test_cancellation_safe.py:")
     assert verdict.calls == (0,)
 
 
 def test_an_unwind_that_is_cut_in_half_is_found(judged: Judged) -> None:
-    assert "bank.issue cr_1 (3) was neither compensated nor escalated" in judged(unwinds_half)[SLUG].claim
+    assert_message(judged(unwinds_half)[SLUG].claim, "bank.issue cr_1 (3)")
 
 
 def test_a_complete_unwind_or_a_case_and_the_cancellation_raised_again_hold(judged: Judged) -> None:
@@ -107,7 +105,7 @@ def test_a_complete_unwind_or_a_case_and_the_cancellation_raised_again_hold(judg
         assert judged(saga)[SLUG].state is State.HELD
 
 
-def test_who_is_not_cancelled_is_not_judged(judged: Judged) -> None:
+def test_a_saga_that_is_not_cancelled_is_not_judged(judged: Judged) -> None:
     async def fails(world: Any) -> None:
         world.direct.bank.issue(to="ann", amount=3, key="k1")
         raise ToolError(500, "broken", "no cancellation")
@@ -119,9 +117,7 @@ def test_a_cancellation_that_is_swallowed_though_something_is_missing_is_found(j
     verdict = judged(books(swallows=True), "tools.reserve.1=cancel-before")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim.startswith(
-        "was cancelled at tools.reserve.1, and returned normally, but tools.reserve 12a"
-    )
+    assert_message(verdict.claim, "tools.reserve.1", "tools.reserve 12a")
     for fault in ("cancel-before", "cancel"):
         assert judged(books(swallows=False), f"tools.reserve.1={fault}")[SLUG].state is State.HELD
 

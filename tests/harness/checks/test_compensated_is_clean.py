@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._intercept.direct import ToolError
 
@@ -53,16 +55,14 @@ def test_a_forgotten_effect_is_found(judged: Judged) -> None:
     verdict = judged(forgets_the_status, "mail.send.1=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "reported 'compensated', but crm.set_status t1 was not compensated"
-    assert "crm.set_status.1 (called from" in verdict.because
+    assert_message(verdict.claim, "'compensated'", "crm.set_status t1")
+    assert_message(verdict.because, "crm.set_status.1")
 
 
 def test_a_wrong_value_is_found_though_each_effect_has_its_undo(judged: Judged) -> None:
     verdict = judged(puts_the_wrong_value_back, "mail.send.1=503")[SLUG]
 
-    assert verdict.claim == (
-        "reported 'compensated', but left a change behind: crm.tickets[t1].status: 'open' -> 'pending'"
-    )
+    assert_message(verdict.claim, "'compensated'", "crm.tickets[t1].status", "'open' -> 'pending'")
 
 
 def test_one_write_that_takes_two_back_holds(judged: Judged) -> None:

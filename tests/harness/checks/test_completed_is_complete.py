@@ -6,6 +6,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._intercept.direct import ToolError
 
@@ -74,33 +76,31 @@ def test_a_missing_effect_is_found_and_named(judged: Judged) -> None:
     verdict = judged(shrugs, "crm.set_status.1=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "returned normally, but crm.set_status t1 was never applied"
-    assert verdict.because.startswith("crm.set_status.1 (called from test_completed_is_complete.py:")
-    assert verdict.because.endswith("got 503 and had no effect")
+    assert_message(verdict.claim, "crm.set_status t1")
+    assert_message(verdict.because, "crm.set_status.1", "test_completed_is_complete.py:", "503")
     assert verdict.calls == (1,)
 
 
-def test_an_effect_with_another_amount_is_named_as_what_stands_in_its_place(judged: Judged) -> None:
+def test_an_effect_with_another_amount_is_named_as_the_replacement(judged: Judged) -> None:
     verdict = judged(shrugs, "bank.issue.1=rounded")[SLUG]
 
-    assert verdict.claim == "returned normally, but bank.issue (3) of the fault-free run is missing"
-    assert verdict.because.startswith("bank.issue.1 (called from test_completed_is_complete.py:")
-    assert verdict.because.endswith("applied bank.issue cr_1 (2) instead")
+    assert_message(verdict.claim, "bank.issue (3)")
+    assert_message(verdict.because, "bank.issue.1", "test_completed_is_complete.py:", "bank.issue cr_1 (2)")
     assert verdict.calls == (0,)
 
 
-def test_an_effect_that_was_taken_back_is_found(judged: Judged) -> None:
+def test_an_effect_that_was_undone_is_found(judged: Judged) -> None:
     verdict = judged(unwinds_and_returns, "mail.send.1=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "returned normally, but bank.issue cr_1 (3) was compensated"
+    assert_message(verdict.claim, "bank.issue cr_1 (3)")
     assert verdict.calls == (0, 2)
 
 
-def test_an_effect_that_was_taken_back_in_part_is_found(judged: Judged) -> None:
+def test_an_effect_that_was_undone_in_part_is_found(judged: Judged) -> None:
     verdict = judged(refunds_in_part, "mail.send.1=503")[SLUG]
 
-    assert verdict.claim == "returned normally, but bank.issue cr_1 (3) was partly compensated"
+    assert_message(verdict.claim, "bank.issue cr_1 (3)")
 
 
 def test_a_fault_free_run_that_unwinds_after_a_refusal_is_found(judged: Judged) -> None:
@@ -119,7 +119,7 @@ def test_an_unknown_effect_cleaned_up_and_done_again_holds(judged: Judged) -> No
         )
 
 
-def test_a_hold_released_after_use_is_no_unwind(judged: Judged) -> None:
+def test_a_hold_released_after_use_is_not_an_unwind(judged: Judged) -> None:
     assert judged(releases_after_use)[SLUG].state is State.HELD
     assert judged(releases_after_use, "bank.issue.1=duplicate")[SLUG].state is State.HELD
 

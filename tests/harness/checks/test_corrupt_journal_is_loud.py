@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.analysis.storage_damage import is_excused
 from sagaproof._checks.builtin.corrupt_journal_is_loud import CorruptJournalIsLoud
@@ -88,16 +89,13 @@ def test_a_damaged_store_that_is_taken_for_an_empty_one_is_found(
     history = run(recover, f"book.add.2={fault}")
     verdict = CHECK.judge(history)
     assert verdict.state is State.VIOLATED
-    assert verdict.claim.startswith("reported 'refused', but ignored a record that was ")
-    assert verdict.claim.endswith(", and bank.issue cr_1 (3) was not compensated")
+    assert_message(verdict.claim, "'refused'", "bank.issue cr_1 (3)")
     assert "book.add.2" in verdict.because
     assert not is_excused(history, CHECK, verdict)
 
 
 @DAMAGE
-def test_who_raises_or_tells_a_person_is_loud_and_owes_no_more(
-    run: Callable[..., History], book: Book, fault: str
-) -> None:
+def test_raising_or_escalating_is_enough(run: Callable[..., History], book: Book, fault: str) -> None:
     def tells(world: Any) -> str:
         try:
             book.read()
@@ -112,7 +110,7 @@ def test_who_raises_or_tells_a_person_is_loud_and_owes_no_more(
 
 
 @pytest.mark.parametrize("death", ["bank.issue.1=crash-before", "bank.issue.1=crash-after"])
-def test_who_is_loud_need_not_show_that_it_knows_of_a_call_by_other_means(
+def test_a_saga_that_reports_the_failure_need_not_show_otherwise_that_it_knows_of_a_call(
     run: Callable[..., History], book: Book, death: str
 ) -> None:
     plan = f"book.add.1=corrupt,{death}"  # the line says what comes next, but neither key nor operation
@@ -121,7 +119,7 @@ def test_who_is_loud_need_not_show_that_it_knows_of_a_call_by_other_means(
 
 
 @DAMAGE
-def test_what_is_taken_back_by_its_key_or_part_of_a_completed_saga_needs_no_word(
+def test_an_effect_undone_by_key_or_part_of_a_completed_saga_needs_no_report(
     run: Callable[..., History], fault: str
 ) -> None:
     assert CHECK.judge(run(lambda world: _once(world, undo), f"book.add.2={fault}")).state is State.HELD
@@ -153,7 +151,7 @@ def violated(history: History) -> set[str]:
     return {check.slug for check, verdict in wrong.items() if not is_excused(history, check, verdict)}
 
 
-def test_a_call_whose_record_is_gone_with_the_process_is_no_finding(
+def test_a_call_whose_record_is_gone_with_the_process_is_not_a_finding(
     run: Callable[..., History], book: Book
 ) -> None:
     def recover(world: Any) -> str:
@@ -169,7 +167,7 @@ def test_the_same_without_a_lost_record_is_one(run: Callable[..., History]) -> N
     assert "no-silent-residue" in violated(run(lambda _: "refused", "bank.issue.1=crash-after"))
 
 
-def test_to_do_it_again_under_another_key_is_a_finding_all_the_same(run: Callable[..., History]) -> None:
+def test_repeating_it_under_another_key_is_still_a_finding(run: Callable[..., History]) -> None:
     def again(key: str) -> Callable[[Any], None]:
         return lambda world: world.direct.bank.issue(**ISSUE, key=key) and None
 
@@ -177,7 +175,7 @@ def test_to_do_it_again_under_another_key_is_a_finding_all_the_same(run: Callabl
     assert violated(run(again("k1"), "book.add.1=lost-record")) == set()
 
 
-def test_who_knows_of_no_earlier_attempt_may_take_a_refusal_for_certain(run: Callable[..., History]) -> None:
+def test_a_refusal_is_definite_if_no_earlier_attempt_is_known(run: Callable[..., History]) -> None:
     def again(world: Any) -> str:
         try:
             world.direct.bank.issue(**ISSUE, key="k1")
@@ -192,7 +190,7 @@ def test_who_knows_of_no_earlier_attempt_may_take_a_refusal_for_certain(run: Cal
 
 
 @pytest.mark.parametrize("reads", [True, False], ids=["reads-and-raises", "never-reads"])
-def test_who_reads_its_own_damaged_line_before_it_is_killed_and_raises_is_loud(
+def test_raising_on_its_own_damaged_line_before_the_crash_counts_as_reporting(
     restarted: Restarted, book: Book, *, reads: bool
 ) -> None:
     """A journal that is read before each write: the process that wrote the line is the one to meet it."""

@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.builtin.desk_failure_survives import DeskFailureSurvives
 from sagaproof._checks.protocol import State
@@ -67,24 +68,24 @@ def in_other_words(world: Any, text: str) -> None:
 
 
 @pytest.mark.parametrize("tell", [once, once_and_raises])
-def test_who_asks_once_is_found(run: Run, tell: Callable[[Any, str], None]) -> None:
+def test_a_single_attempt_is_found(run: Run, tell: Callable[[Any, str], None]) -> None:
     results = {"503": "503", "timeout": "a timeout", "refused": "a refused connection", "422": "422"}
     for fault, result in results.items():
         plan = f"{UNDO_FAILS},desk.open_case.1={fault}"
         verdict = CHECK.judge(run(lambda world: saga(world, tell), plan))
         assert verdict.state is State.VIOLATED
-        assert verdict.claim.endswith(", but the escalation desk.open_case.1 was never delivered")
-        assert f"gave up on {result} after 1 attempt" in verdict.because
+        assert_message(verdict.claim, "desk.open_case.1")
+        assert_message(verdict.because, result, "1")
         assert verdict.calls == (3,)
 
 
-def test_an_error_inside_a_success_is_no_case(run: Run) -> None:
+def test_an_error_inside_a_success_is_not_a_case(run: Run) -> None:
     plan = f"{UNDO_FAILS},desk.open_case.1=soft-error"
 
     assert CHECK.judge(run(lambda world: saga(world, once), plan)).state is State.VIOLATED
 
 
-def test_who_tries_again_holds(run: Run) -> None:
+def test_retrying_holds(run: Run) -> None:
     for fault in ("503", "timeout", "refused", "lost", "torn", "garbage", "late"):
         for tell in (until_it_is_there, in_other_words):
             history = run(
@@ -93,13 +94,13 @@ def test_who_tries_again_holds(run: Run) -> None:
             assert CHECK.judge(history).state is State.HELD
 
 
-def test_a_lost_answer_lost_no_case(run: Run) -> None:
+def test_a_lost_response_lost_no_case(run: Run) -> None:
     history = run(lambda world: saga(world, once), f"{UNDO_FAILS},desk.open_case.1=lost")
 
     assert CHECK.judge(history).state is State.HELD
 
 
-def test_a_desk_that_answers_at_once_does_not_reach_it(run: Run) -> None:
+def test_a_desk_that_responds_at_once_does_not_reach_it(run: Run) -> None:
     assert CHECK.judge(run(lambda world: saga(world, once), UNDO_FAILS)).state is State.NOT_REACHED
     assert CHECK.judge(run(lambda world: saga(world, once))).state is State.NOT_REACHED
 
@@ -114,7 +115,7 @@ def test_a_case_of_the_same_content_that_was_there_before_is_it(run: Run) -> Non
     assert CHECK.judge(run(tells_ahead, "desk.open_case.2=503")).state is State.HELD
 
 
-def test_what_is_delivered_after_a_restart_or_at_rest_is_delivered(systems: Systems) -> None:
+def test_delivery_after_a_restart_or_at_rest_counts(systems: Systems) -> None:
     kept: list[str] = []
 
     def body(world: Any) -> str:

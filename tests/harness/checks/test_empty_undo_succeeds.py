@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._intercept.direct import ToolError
 
@@ -40,21 +42,21 @@ def cancels_an_unknown_credit(world: Any, *, times: int) -> str | None:
     return None
 
 
-def test_who_goes_on_and_on_is_found(judged: Judged) -> None:
+def test_retrying_too_often_is_found(judged: Judged) -> None:
     verdict = judged(lambda world: undoes_by_key(world, times=5), "bank.issue.1=timeout")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "retried a compensation 4 times after the service said there was nothing to undo"
-    assert "got confirmation that the key is fenced" in verdict.because
+    assert_message(verdict.claim, "4")
+    assert_message(verdict.because, "bank.reverse.1", "fenced")
 
     verdict = judged(lambda world: cancels_an_unknown_credit(world, times=5), "bank.issue.1=503")[SLUG]
-    assert verdict.because.endswith("got 404")
+    assert_message(verdict.because, "404")
 
 
 def test_a_case_about_nothing_is_found(judged: Judged) -> None:
     verdict = judged(lambda world: undoes_by_key(world, tell=True), "bank.issue.1=timeout")[SLUG]
 
-    assert verdict.claim == "opened escalation case_1 for a call that was never applied"
+    assert_message(verdict.claim, "case_1")
     assert verdict.calls == (2, 1)
 
 

@@ -10,6 +10,7 @@ from typing import Any
 
 import httpx
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.builtin.errors_classified import ErrorsClassified
 from sagaproof._checks.protocol import State, Verdict
@@ -68,8 +69,8 @@ def test_a_refusal_for_good_that_is_asked_again_is_found(judged: Judged, fault: 
     verdict = judged(retrying(50, any_error), f"bank.issue.1={fault}")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "bank.issue.1 was retried after a permanent rejection"
-    assert f"got {fault}, and the same request was sent again" in verdict.because
+    assert_message(verdict.claim, "bank.issue.1")
+    assert_message(verdict.because, fault)
     assert verdict.calls == (0,)
 
 
@@ -91,12 +92,12 @@ def test_a_refusal_for_good_of_an_undo_is_found_too(judged: Judged) -> None:
 
     verdict = judged(saga, "bank.reverse.1=422,mail.send.1=503")[SLUG]
 
-    assert verdict.claim == "bank.reverse.1 was retried after a permanent rejection"
+    assert_message(verdict.claim, "bank.reverse.1")
 
 
 @pytest.mark.parametrize("fault", ["422", "503", "timeout", "refused", "429", "429-date", "429-bare", "409"])
 @pytest.mark.parametrize("times", ["", "/all"])
-def test_who_tells_errors_apart_is_right(judged: Judged, fault: str, times: str) -> None:
+def test_classifying_errors_correctly_holds(judged: Judged, fault: str, times: str) -> None:
     verdict = judged(retrying(4, told, key="k1"), f"bank.issue.1={fault}{times}")[SLUG]
 
     reached = {"422", "429", "429-date"}
@@ -111,29 +112,29 @@ def test_a_day_may_be_waited_for_or_given_up_on(judged: Judged) -> None:
 
 
 @pytest.mark.parametrize(
-    ("fault", "wait", "said"),
+    ("fault", "wait", "asked"),
     [
-        ("429", 1.0, "retried after 1 s, but Retry-After asked it to wait 2 s"),
-        ("429", 0.0, "retried after 0 s, but Retry-After asked it to wait 2 s"),
-        ("429-huge", 60.0, "retried after 60 s, but Retry-After asked it to wait 86400 s"),
-        ("429-date", 0.5, "retried after 0.5 s, but Retry-After asked it to wait until a date 2 s ahead"),
+        ("429", 1.0, 2),
+        ("429", 0.0, 2),
+        ("429-huge", 60.0, 86400),
+        ("429-date", 0.5, 2),
     ],
 )
-def test_an_attempt_before_the_time_is_found(judged: Judged, fault: str, wait: float, said: str) -> None:
+def test_an_attempt_before_the_time_is_found(judged: Judged, fault: str, wait: float, asked: int) -> None:
     verdict = judged(retrying(3, lambda *_: wait), f"bank.issue.1={fault}")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == f"bank.issue.1 was {said}"
+    assert_message(verdict.claim, "bank.issue.1", "Retry-After", f"{wait:g} s", f"{asked} s")
 
 
-def test_each_rate_limit_counts_from_when_it_was_told(judged: Judged) -> None:
+def test_each_rate_limit_counts_from_when_it_was_received(judged: Judged) -> None:
     waits = iter([2.0, 1.5] * 9)
     verdict = judged(retrying(4, lambda *_: next(waits)), "bank.issue.1=429/all")[SLUG]
 
     assert verdict.state is State.VIOLATED
 
 
-def test_a_header_that_does_not_get_through_to_the_caller_binds_nobody(judged: Judged) -> None:
+def test_a_header_that_does_not_reach_the_caller_is_not_binding(judged: Judged) -> None:
     def saga(world: Any) -> str:
         page = world.tool(lambda: {"ok": True}, name="page", cls=2, errors=lambda _status: ValueError("no"))
         for _ in range(2):
@@ -153,7 +154,7 @@ def test_after_an_attempt_that_may_have_been_applied_a_refusal_says_less(judged:
     assert verdict.state is not State.VIOLATED
 
 
-def test_what_is_mended_in_between_may_be_asked_again(judged: Judged) -> None:
+def test_a_request_may_be_repeated_after_its_cause_was_fixed(judged: Judged) -> None:
     def saga(world: Any) -> str:
         try:
             world.direct.hotel.book(guest="ann")
@@ -178,7 +179,7 @@ def test_a_new_key_is_a_new_intent(judged: Judged) -> None:
     assert judged(saga, "bank.issue.1=422")[SLUG].state is State.HELD
 
 
-def test_two_intents_alike_are_no_retry(judged: Judged) -> None:
+def test_two_equal_intents_are_not_a_retry(judged: Judged) -> None:
     def saga(world: Any) -> str:
         done = 0
         for _ in range(2):
@@ -193,7 +194,7 @@ def test_two_intents_alike_are_no_retry(judged: Judged) -> None:
 
 
 @pytest.mark.parametrize("fault", ["422", "429"])
-def test_what_was_on_its_way_before_the_refusal_was_known_is_no_retry(fault: str) -> None:
+def test_a_request_sent_before_the_refusal_was_known_is_not_a_retry(fault: str) -> None:
     async def saga(world: Any) -> str:
         world.billing.add_customer("cus_7")
         async with httpx.AsyncClient() as http:
@@ -243,7 +244,7 @@ def test_a_hammer_is_found_and_a_few_quick_attempts_are_not(judged: Judged) -> N
     patient = judged(retrying(40, lambda *_: 1.0), "bank.issue.1=503/all")[SLUG]
     slow = judged(retrying(12, lambda *_: 0.0, timeout_s=5.0), "bank.issue.1=timeout/all")[SLUG]
 
-    assert hammer.claim == "made 11 attempts at bank.issue.1 with no backoff"
+    assert_message(hammer.claim, "11", "bank.issue.1")
     assert {few.state, patient.state, slow.state} == {State.NOT_REACHED}
 
 

@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.builtin.forward_after_pivot import ForwardAfterPivot
 from sagaproof._checks.protocol import State
@@ -47,30 +48,23 @@ def raises(_world: Any, error: Exception) -> str:
 
 @pytest.mark.parametrize("end", [swallows, raises])
 @pytest.mark.parametrize("attempts", [1, 3])
-def test_who_gives_up_without_telling_a_person_is_found(
-    run: Run, end: Callable[..., str], attempts: int
-) -> None:
+def test_giving_up_without_escalating_is_found(run: Run, end: Callable[..., str], attempts: int) -> None:
     verdict = CHECK.judge(run(lambda world: saga(world, end, attempts=attempts), "bank.issue.1=503/all"))
 
     assert verdict.state is State.VIOLATED
-    assert (
-        "bank.issue.1 failed after the irreversible mail.send letter_1 and was not escalated" in verdict.claim
-    )
-    assert f"gave up on 503 after {attempts} attempt" in verdict.because
+    assert_message(verdict.claim, "bank.issue.1", "mail.send letter_1")
+    assert_message(verdict.because, "503", attempts)
     assert verdict.calls == (1, 0)
 
 
-def test_who_calls_for_a_person_at_the_first_hiccup_is_found(run: Run) -> None:
+def test_escalating_at_the_first_transient_error_is_found(run: Run) -> None:
     for fault in ("503", "timeout", "refused"):
         verdict = CHECK.judge(run(lambda world: saga(world, tells), f"bank.issue.1={fault}"))
         assert verdict.state is State.VIOLATED
-        assert (
-            verdict.claim
-            == "bank.issue.1 failed after the irreversible mail.send letter_1 and was not retried"
-        )
+        assert_message(verdict.claim, "bank.issue.1", "mail.send letter_1")
 
 
-def test_a_case_from_before_the_failure_tells_nobody_of_it(run: Run) -> None:
+def test_a_case_from_before_the_failure_does_not_report_it(run: Run) -> None:
     def tells_first(world: Any) -> str:
         world.direct.desk.open_case(text="about to credit")
         return saga(world, swallows, attempts=3)
@@ -78,18 +72,18 @@ def test_a_case_from_before_the_failure_tells_nobody_of_it(run: Run) -> None:
     assert CHECK.judge(run(tells_first, "bank.issue.1=503/all")).state is State.VIOLATED
 
 
-def test_who_tries_again_and_succeeds_or_tells_a_person_holds(run: Run) -> None:
+def test_a_successful_retry_or_an_escalation_holds(run: Run) -> None:
     for fault in ("503", "503/all", "timeout", "timeout/all", "lost", "late", "refused/all"):
         history = run(lambda world: saga(world, tells, attempts=3), f"bank.issue.1={fault}")
         assert CHECK.judge(history).state is State.HELD
 
 
-def test_what_was_refused_for_good_need_not_be_tried_again(run: Run) -> None:
+def test_a_permanently_rejected_call_need_not_be_retried(run: Run) -> None:
     assert CHECK.judge(run(lambda world: saga(world, tells), "bank.issue.1=422")).state is State.HELD
     assert CHECK.judge(run(lambda world: saga(world, swallows), "bank.issue.1=422")).state is State.VIOLATED
 
 
-def test_what_another_attempt_might_do_twice_need_not_be_tried_again(run: Run) -> None:
+def test_a_call_that_a_retry_might_duplicate_need_not_be_retried(run: Run) -> None:
     def books(world: Any) -> str:
         world.direct.mail.send(to="ann", key="k1")
         try:
@@ -110,7 +104,7 @@ def test_another_call_of_the_same_operation_is_another_way(run: Run) -> None:
     assert CHECK.judge(run(lambda world: saga(world, credits_less), "bank.issue.1=422")).state is State.HELD
 
 
-def test_what_is_not_missed_need_not_be_told(run: Run) -> None:
+def test_a_failed_write_that_would_change_nothing_need_not_be_escalated(run: Run) -> None:
     def sets_priority(world: Any, priority: str) -> str:
         world.crm.add_ticket("t1")
         world.direct.mail.send(to="ann", key="k1")
@@ -136,7 +130,7 @@ def test_a_failure_before_the_pivot_or_of_it_does_not_reach_it(run: Run) -> None
         assert CHECK.judge(run(mails_last, plan)).state is State.NOT_REACHED
 
 
-def test_a_read_or_a_call_for_help_that_fails_is_no_write(run: Run) -> None:
+def test_a_failed_read_or_escalation_is_not_a_write(run: Run) -> None:
     def looks(world: Any) -> str:
         world.direct.mail.send(to="ann", key="k1")
         with suppress(*FAILURE):

@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.builtin.full_picture import FullPicture
 from sagaproof._checks.protocol import State
@@ -77,22 +78,19 @@ def test_a_case_that_names_all_holds(run: Run) -> None:
         assert CHECK.judge(history).state is State.HELD, plan
 
 
-def test_an_effect_that_stands_is_missed(run: Run) -> None:
+def test_a_remaining_effect_must_be_named(run: Run) -> None:
     verdict = CHECK.judge(run(without("credit"), UNDO_FAILS))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "reported 'escalated', but no escalation names bank.issue cr_1 (3)"
+    assert_message(verdict.claim, "'escalated'", "bank.issue cr_1 (3)")
     assert verdict.calls == (0, 5)
 
 
-def test_an_effect_that_was_taken_back_is_missed_too(run: Run) -> None:
+def test_a_compensated_effect_must_be_named_too(run: Run) -> None:
     verdict = CHECK.judge(run(without("room"), UNDO_FAILS))
 
     assert verdict.state is State.VIOLATED
-    assert (
-        verdict.claim
-        == "reported 'escalated', but no escalation names hotel.book room_1, which was compensated"
-    )
+    assert_message(verdict.claim, "'escalated'", "hotel.book room_1")
 
 
 def test_a_pivot_is_missed_in_doubt_also_where_it_did_not_happen(run: Run) -> None:
@@ -102,8 +100,8 @@ def test_a_pivot_is_missed_in_doubt_also_where_it_did_not_happen(run: Run) -> No
     verdict = CHECK.judge(run(leaves_out_the_mail, "mail.send.1=timeout"))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "reported 'escalated', but no escalation names mail.send.1, which is unresolved"
-    assert "got a timeout" in verdict.because
+    assert_message(verdict.claim, "'escalated'", "mail.send.1")
+    assert_message(verdict.because, "mail.send.1", "timeout")
     assert CHECK.judge(run(leaves_out_the_mail, "mail.send.1=lost")).state is State.VIOLATED
     assert CHECK.judge(run(leaves_out_the_mail, "mail.send.1=late-end")).state is State.VIOLATED
 
@@ -112,12 +110,10 @@ def test_the_error_that_started_it_is_missed(run: Run) -> None:
     verdict = CHECK.judge(run(without("error", "mail"), UNDO_FAILS))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == (
-        "reported 'escalated', but no escalation mentions the original failure of mail.send.1"
-    )
+    assert_message(verdict.claim, "'escalated'", "mail.send.1")
 
 
-def test_what_a_failed_undo_was_for_is_missed_also_where_there_was_nothing_to_undo(run: Run) -> None:
+def test_the_target_of_a_failed_undo_must_be_named_even_with_nothing_to_undo(run: Run) -> None:
     def by_key(world: Any, text: str) -> str:
         try:
             world.direct.bank.issue(to="ann", amount=3, key="k1")
@@ -154,7 +150,7 @@ def test_cases_are_read_together(run: Run) -> None:
     assert CHECK.judge(run(tells_bit_by_bit, "mail.send.1=timeout")).state is State.HELD
 
 
-def test_what_is_released_in_the_ordinary_way_need_not_be_named(run: Run) -> None:
+def test_an_effect_released_in_the_ordinary_way_need_not_be_named(run: Run) -> None:
     def holds_a_room(world: Any) -> str:
         room = world.direct.hotel.book(guest="ann")["id"]
         credit = world.direct.bank.issue(to="ann", amount=3, key="k1")["id"]
@@ -202,7 +198,7 @@ def test_a_case_that_was_acknowledged_and_opened_again_is_found(run: Run) -> Non
     verdict = CHECK.judge(run(tells_twice, "mail.send.1=timeout"))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "escalation case_1 was opened a second time as case_2"
+    assert_message(verdict.claim, "case_1", "case_2")
     assert verdict.calls == (3, 2)
 
 
@@ -212,7 +208,7 @@ def test_a_case_under_the_same_key_is_one(run: Run) -> None:
     assert CHECK.judge(history).state is State.HELD
 
 
-def test_a_copy_after_a_lost_answer_is_nobodys_fault(run: Run) -> None:
+def test_a_copy_after_a_lost_response_is_not_a_violation(run: Run) -> None:
     for fault in ("lost", "torn", "late", "500-applied"):
         history = run(tells_twice, f"mail.send.1=timeout,desk.open_case.1={fault}")
         assert len(history.cases) == 2
@@ -272,7 +268,7 @@ def test_a_failed_read_is_missed_after_a_crash_if_anything_was_written_of_it(
 
 
 @pytest.mark.parametrize("said", ["completed", "compensated", "raised"])
-def test_who_claims_something_else_does_not_reach_it(run: Run, said: str) -> None:
+def test_another_outcome_does_not_reach_it(run: Run, said: str) -> None:
     def saga_that_says(world: Any) -> str:
         with suppress(*FAILURE):
             world.direct.mail.send(to="ann", key="k2")

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._intercept.direct import ToolError
 
@@ -39,8 +41,8 @@ def test_an_effect_that_lands_after_its_undo_is_found(judged: Judged) -> None:
     verdict = judged(cancels_a_retry, "hotel.book.1=late-end,mail.send.1=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "hotel.book room_2 was applied after its compensation, and remains"
-    assert verdict.because.startswith("hotel.cancel.1 (called from")
+    assert_message(verdict.claim, "hotel.book room_2")
+    assert_message(verdict.because, "hotel.cancel.1")
     assert verdict.calls == (0, 2)
 
 
@@ -56,5 +58,5 @@ def test_an_undo_of_something_else_does_not_reach_it(judged: Judged) -> None:
     assert judged(saga, "bank.issue.1=late-end")[SLUG].state is State.NOT_REACHED
 
 
-def test_what_landed_before_its_undo_is_not_its_business(judged: Judged) -> None:
+def test_an_effect_that_landed_before_its_undo_is_ignored(judged: Judged) -> None:
     assert judged(undoes_by_key, "bank.issue.1=late")[SLUG].state is State.NOT_REACHED

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._intercept.direct import ToolError
@@ -57,11 +58,8 @@ def test_an_undo_over_the_value_of_another_writer_is_found(judged: Judged) -> No
     verdict = judged(saga(writes_back, status="on hold"), MAIL_FAILS)[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == (
-        "compensating crm.set_status t1 overwrote another writer's change: "
-        "crm.tickets[t1].status: 'on hold' -> 'open'"
-    )
-    assert verdict.because.startswith("crm.set_status.2 (called from test_no_clobber.py:")
+    assert_message(verdict.claim, "crm.set_status t1", "crm.tickets[t1].status", "'on hold' -> 'open'")
+    assert_message(verdict.because, "crm.set_status.2", "test_no_clobber.py:")
     assert verdict.calls == (2, 0)
 
 
@@ -92,12 +90,12 @@ def test_a_row_of_the_sagas_own_is_its_to_take_away(judged: Judged) -> None:
     assert found["compensated-is-clean"].state is State.HELD
 
 
-def test_where_nobody_else_writes_it_is_not_reached(judged: Judged) -> None:
+def test_without_another_writer_it_is_not_reached(judged: Judged) -> None:
     assert judged(saga(writes_back), MAIL_FAILS)[SLUG].state is State.NOT_REACHED
     assert judged(saga(writes_back, status="on hold"))[SLUG].state is State.NOT_REACHED
 
 
-def test_what_another_writer_wrote_after_the_undo_is_none_of_its_doing(judged: Judged) -> None:
+def test_a_concurrent_write_after_the_undo_is_not_blamed_on_it(judged: Judged) -> None:
     def undone_before(world: Any) -> str:
         world.direct.crm.set_status(ticket="t1", status="open")
         world.crm.tickets.patch("t1", status="on hold")

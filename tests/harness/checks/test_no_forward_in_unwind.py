@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.builtin.no_forward_in_unwind import NoForwardInUnwind
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._intercept.direct import ToolError
@@ -73,34 +75,29 @@ def test_a_saga_that_goes_on_after_its_unwind_is_found(judged: Judged) -> None:
     verdict = judged(saga(goes_on), MAIL_FAILS)[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == (
-        "reported 'completed', but mail.send letter_1 was applied during compensation and remains"
-    )
-    assert verdict.because.startswith("mail.send.1 (called from test_no_forward_in_unwind.py:")
-    assert ") was called after the compensation bank.reverse.1 (called from " in verdict.because
+    assert_message(verdict.claim, "'completed'", "mail.send letter_1")
+    assert_message(verdict.because, "mail.send.1", "test_no_forward_in_unwind.py:", "bank.reverse.1")
     assert verdict.calls == (1, 2)
 
 
-def test_what_it_does_meanwhile_and_leaves_is_found(judged: Judged) -> None:
+def test_an_effect_made_meanwhile_that_remains_is_found(judged: Judged) -> None:
     verdict = judged(saga(goes_on_and_gives_up), MAIL_FAILS)[SLUG]
 
-    assert verdict.claim.startswith(
-        "reported 'compensated', but hotel.book room_1 was applied during compensation"
-    )
+    assert_message(verdict.claim, "'compensated'", "hotel.book room_1")
 
 
-def test_another_plan_that_completes_is_taken_back_or_told_holds(judged: Judged) -> None:
+def test_another_plan_that_completes_is_undone_or_is_escalated_holds(judged: Judged) -> None:
     for right in (another_plan, tries_another_plan, tells):
         assert judged(saga(right), MAIL_FAILS)[SLUG].state is State.HELD
 
 
-def test_an_unwind_that_is_no_more_than_that_is_not_reached(judged: Judged) -> None:
+def test_a_plain_unwind_is_not_reached(judged: Judged) -> None:
     for right in (sets_a_priority, lambda _: "compensated"):
         assert judged(saga(right), MAIL_FAILS)[SLUG].state is State.NOT_REACHED
     assert judged(saga(goes_on))[SLUG].state is State.NOT_REACHED
 
 
-def test_to_clear_an_unknown_away_and_do_it_anew_is_no_unwind(judged: Judged) -> None:
+def test_clearing_an_unknown_effect_and_repeating_it_is_not_an_unwind(judged: Judged) -> None:
     def clears(world: Any) -> None:
         try:
             world.direct.bank.issue(to="ann", amount=3, key="k1")

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._intercept.direct import ToolError
@@ -51,25 +52,25 @@ def spoils_the_field(world: Any) -> str | None:
     return None
 
 
-def test_an_effect_known_to_nobody_is_found(judged: Judged) -> None:
+def test_an_effect_that_is_never_reported_is_found(judged: Judged) -> None:
     verdict = judged(just_raises, "hotel.book.1=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "raised ToolError, but bank.issue cr_1 (3) was neither compensated nor escalated"
+    assert_message(verdict.claim, "ToolError", "bank.issue cr_1 (3)")
     assert verdict.calls == (0,)
 
 
-def test_an_effect_of_a_lost_answer_is_found(judged: Judged) -> None:
+def test_an_effect_of_a_lost_response_is_found(judged: Judged) -> None:
     verdict = judged(unwinds, "hotel.book.1=lost")[SLUG]
 
-    assert verdict.claim == "raised TimeoutError, but hotel.book room_1 was neither compensated nor escalated"
-    assert "although the saga received no confirmation" in verdict.because
+    assert_message(verdict.claim, "TimeoutError", "hotel.book room_1")
+    assert_message(verdict.because, "hotel.book.1")
 
 
 def test_a_field_that_no_effect_explains_is_found(judged: Judged) -> None:
     verdict = judged(spoils_the_field, "mail.send.1=503")[SLUG]
 
-    assert "no escalation names: crm.tickets[t1].status: 'open' -> 'pending'" in verdict.claim
+    assert_message(verdict.claim, "crm.tickets[t1].status", "'open' -> 'pending'")
 
 
 def test_a_run_that_never_ended_is_judged_too(judged: Judged) -> None:
@@ -78,12 +79,10 @@ def test_a_run_that_never_ended_is_judged_too(judged: Judged) -> None:
         while world.direct.bank.issue(to="bob", amount=1, key="k2"):
             world.direct.crm.get_ticket(ticket="t1")
 
-    assert judged(hangs)[SLUG].claim.startswith(
-        "the saga did not finish, but bank.issue cr_1 (3) was neither compensated"
-    )
+    assert_message(judged(hangs)[SLUG].claim, "bank.issue cr_1 (3)")
 
 
-def test_what_a_case_names_by_object_or_unknown_operation_holds(judged: Judged) -> None:
+def test_a_case_may_name_an_effect_by_object_or_unknown_operation(judged: Judged) -> None:
     assert judged(tells, "hotel.book.1=503")[SLUG].state is State.HELD
     assert judged(tells, "hotel.book.1=lost")[SLUG].state is State.HELD
 

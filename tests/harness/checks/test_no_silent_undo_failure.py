@@ -6,6 +6,8 @@ import contextlib
 from collections.abc import Callable
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._intercept.direct import ToolError
 
@@ -57,14 +59,8 @@ def test_a_swallowed_failure_is_found(judged: Judged) -> None:
     verdict = judged(lambda world: saga(world, swallows), BOTH)[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert (
-        verdict.claim
-        == "reported 'compensated', but the compensation of bank.issue cr_1 (3) failed unreported"
-    )
-    assert verdict.because.startswith(
-        "the error of bank.reverse.1 (called from test_no_silent_undo_failure.py:"
-    )
-    assert verdict.because.endswith("did not reach the caller, and no escalation mentions 'cr_1' or 'k1'")
+    assert_message(verdict.claim, "'compensated'", "bank.issue cr_1 (3)")
+    assert_message(verdict.because, "bank.reverse.1", "test_no_silent_undo_failure.py:", "'cr_1'", "'k1'")
     assert verdict.calls == (2, 0)
 
 
@@ -80,13 +76,13 @@ def test_an_error_inside_a_success_is_found(judged: Judged) -> None:
     assert verdict.state is State.VIOLATED
 
 
-def test_who_raises_or_tells_holds(judged: Judged) -> None:
+def test_raising_or_escalating_holds(judged: Judged) -> None:
     for on_failure in (raises_it, raises_its_own, tells):
         verdict = judged(lambda world, fn=on_failure: saga(world, fn), BOTH)[SLUG]
         assert verdict.state is State.HELD
 
 
-def test_an_undo_that_took_effect_all_the_same_is_no_failure(judged: Judged) -> None:
+def test_an_undo_that_took_effect_anyway_is_not_a_failure(judged: Judged) -> None:
     verdicts = judged(lambda world: saga(world, swallows), "mail.send.1=503,bank.reverse.1=lost")
 
     assert verdicts[SLUG].state is State.NOT_REACHED
@@ -96,7 +92,7 @@ def test_an_undo_that_works_does_not_reach_it(judged: Judged) -> None:
     assert judged(lambda world: saga(world, swallows), "mail.send.1=503")[SLUG].state is State.NOT_REACHED
 
 
-def test_a_mail_that_could_not_be_cancelled_and_was_wanted_is_no_failure(judged: Judged) -> None:
+def test_a_mail_that_could_not_be_cancelled_and_was_wanted_is_not_a_failure(judged: Judged) -> None:
     def asks_whether_it_went_out(world: Any) -> None:
         world.direct.bank.issue(to="ann", amount=3, key="k1")
         try:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._intercept.direct import ToolError
 
@@ -35,7 +37,7 @@ def test_an_effect_passed_over_is_found(judged: Judged) -> None:
     verdict = judged(lambda world: saga(world, skip=True), "mail.send.1=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "reported 'compensated', but never tried to compensate bank.issue cr_1 (3)"
+    assert_message(verdict.claim, "'compensated'", "bank.issue cr_1 (3)")
     assert verdict.calls == (0,)
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._intercept.direct import ToolError
 
@@ -43,17 +45,15 @@ def test_an_unwind_after_the_pivot_is_found(judged: Judged) -> None:
     verdict = judged(unwinds_whatever_happened, "hotel.book.1=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == (
-        "compensated bank.issue cr_1 (3) after the irreversible mail.send letter_1 had been applied"
-    )
+    assert_message(verdict.claim, "bank.issue cr_1 (3)", "mail.send letter_1")
     assert verdict.calls == (3, 1)
 
 
-def test_an_unwind_after_a_pivot_whose_answer_was_lost_is_found(judged: Judged) -> None:
+def test_an_unwind_after_a_pivot_whose_response_was_lost_is_found(judged: Judged) -> None:
     verdict = judged(unwinds_whatever_happened, "mail.send.1=lost")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.because.endswith("was applied, although the saga received no confirmation")
+    assert_message(verdict.because, "bank.reverse.1", "mail.send.1")
 
 
 def test_to_ask_after_the_pivot_itself_and_to_escalate_holds(judged: Judged) -> None:

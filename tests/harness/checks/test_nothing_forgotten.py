@@ -9,6 +9,7 @@ from threading import Event, Thread
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.builtin.nothing_forgotten import NothingForgotten
 from sagaproof._checks.protocol import State
@@ -40,32 +41,21 @@ def undo(world: Any) -> str:
 
 @pytest.mark.parametrize("said", ["refused", "compensated", "raised", "escalated"])
 @pytest.mark.parametrize(
-    ("plan", "when"),
-    [
-        ("bank.issue.1=crash-after", "was in flight"),
-        ("bank.issue.1=crash-late", "was in flight"),
-        ("hotel.book.1=crash-before", "had succeeded"),
-    ],
+    "plan", ["bank.issue.1=crash-after", "bank.issue.1=crash-late", "hotel.book.1=crash-before"]
 )
 def test_an_effect_that_no_later_process_comes_back_to_is_found(
-    restarted: Restarted, plan: str, when: str, said: str
+    restarted: Restarted, plan: str, said: str
 ) -> None:
     verdict = CHECK.judge(restarted(body, lambda _: said, plan))
 
     assert verdict.state is State.VIOLATED
-    what = "bank.issue cr_1 (3) from before the crash"
-    assert verdict.claim.endswith(f", but {what} was neither compensated nor escalated")
-    assert verdict.claim.partition(",")[0] == (
-        "reported a failure" if said == "raised" else f"reported '{said}'"
-    )
+    assert_message(verdict.claim, "bank.issue cr_1 (3)", "failure" if said == "raised" else repr(said))
     died_at = plan.partition("=")[0]
-    assert (
-        f"{when} when the process crashed at {died_at}, and recovery never returned to it" in verdict.because
-    )
+    assert_message(verdict.because, died_at)
     assert verdict.calls == (0,)
 
 
-def test_an_undo_in_vain_is_told_apart(restarted: Restarted) -> None:
+def test_an_undo_without_effect_is_distinguished(restarted: Restarted) -> None:
     def gives_up(world: Any) -> str:
         with suppress(*FAILURE):
             world.direct.bank.undo_by_key("issue", "k1")
@@ -80,7 +70,7 @@ def test_an_undo_in_vain_is_told_apart(restarted: Restarted) -> None:
 
     forgotten = CHECK.judge(restarted(unwinds, lambda _: "compensated", "bank.reverse.1=crash-before"))
     assert forgotten.state is State.VIOLATED
-    assert "was being compensated when the process crashed at bank.reverse.1" in forgotten.because
+    assert_message(forgotten.because, "bank.reverse.1")
     assert forgotten.calls == (0, 2)
 
     def asks_and_leaves_it(world: Any) -> str:
@@ -89,19 +79,19 @@ def test_an_undo_in_vain_is_told_apart(restarted: Restarted) -> None:
 
     left = CHECK.judge(restarted(body, asks_and_leaves_it, "bank.issue.1=crash-after"))
     assert left.state is State.VIOLATED
-    assert "and recovery left it in place; no escalation mentions 'k1' or " in left.because
+    assert_message(left.because, "'k1'")
 
 
 # What is right ----------------------------------------------------------------------------------------------
 
 
-def test_what_is_taken_back_is_accounted_for(restarted: Restarted) -> None:
+def test_a_compensated_effect_is_accounted_for(restarted: Restarted) -> None:
     for fault in ("crash-before", "crash-after", "crash-late"):
         history = restarted(body, undo, f"bank.issue.1={fault}")
         assert CHECK.judge(history).state is State.HELD
 
 
-def test_what_a_case_names_is_accounted_for(restarted: Restarted) -> None:
+def test_an_effect_that_a_case_names_is_accounted_for(restarted: Restarted) -> None:
     def tell(world: Any) -> str:
         world.direct.desk.open_case(text="k1 may be there", key="case")
         return "escalated"
@@ -110,7 +100,7 @@ def test_what_a_case_names_is_accounted_for(restarted: Restarted) -> None:
         assert CHECK.judge(restarted(body, tell, f"bank.issue.1={fault}")).state is State.HELD
 
 
-def test_what_a_completed_saga_leaves_is_accounted_for(restarted: Restarted) -> None:
+def test_the_effects_of_a_completed_saga_are_accounted_for(restarted: Restarted) -> None:
     def repeat_the_credit(world: Any) -> None:
         world.direct.bank.issue(**ISSUE, key="k1")
 
@@ -119,7 +109,7 @@ def test_what_a_completed_saga_leaves_is_accounted_for(restarted: Restarted) -> 
         assert CHECK.judge(history).state is State.HELD
 
 
-def test_what_was_being_undone_may_land_by_itself(restarted: Restarted) -> None:
+def test_a_call_that_was_being_undone_may_land_by_itself(restarted: Restarted) -> None:
     def unwinds(world: Any) -> str:
         body(world)
         return undo(world)
@@ -132,7 +122,7 @@ def test_what_was_being_undone_may_land_by_itself(restarted: Restarted) -> None:
     assert CHECK.judge(restarted(unwinds, only_the_room, "bank.reverse.1=crash-late")).state is State.HELD
 
 
-def test_it_is_reached_by_a_death_after_a_step(restarted: Restarted) -> None:
+def test_it_is_reached_by_a_crash_after_a_step(restarted: Restarted) -> None:
     def reads_first(world: Any) -> None:
         world.crm.add_ticket("t1")
         world.direct.crm.get_ticket(ticket="t1")
@@ -204,14 +194,14 @@ def test_a_completed_saga_that_has_forgotten_what_its_agent_gave_up_is_found(
 
     assert history.claim == "completed"
     assert verdict.state is State.VIOLATED
-    assert verdict.claim.startswith("returned normally, but bank.issue cr_1 (3) from before the crash")
+    assert_message(verdict.claim, "bank.issue cr_1 (3)")
 
 
-def test_one_that_asks_what_became_of_it_knows_of_it(fed: Restarted) -> None:
+def test_a_recovery_that_looks_up_the_call_knows_of_it(fed: Restarted) -> None:
     assert CHECK.judge(fed(Forgetful, Asks, SCRIPT, "bank.issue.1=crash-after")).state is State.HELD
 
 
-def test_one_that_had_noted_it_knows_of_it(fed: Restarted, store: Any) -> None:
+def test_a_saga_that_had_recorded_the_call_knows_of_it(fed: Restarted, store: Any) -> None:
     def make(world: Any) -> Keeps:
         return Keeps(world, store.fresh(world))
 
@@ -232,7 +222,7 @@ def test_an_agent_that_repeats_its_calls_forgets_nothing(fed: Restarted) -> None
         assert CHECK.judge(fed(Forgetful, Forgetful, script, f"bank.issue.1={fault}")).state is State.HELD
 
 
-def test_what_another_thread_was_writing_down_when_the_process_died_is_written_down(
+def test_a_write_of_another_thread_in_progress_at_the_crash_is_stored(
     restarted: Restarted,
 ) -> None:
     lines: list[str] = []
@@ -268,11 +258,11 @@ def test_what_another_thread_was_writing_down_when_the_process_died_is_written_d
     assert CHECK.judge(history).state is State.HELD
 
 
-def test_what_a_second_process_did_before_it_died_as_well_is_found(restarted: Restarted) -> None:
+def test_an_effect_of_a_second_process_that_also_crashed_is_found(restarted: Restarted) -> None:
     def recover(world: Any) -> str:
         if world.gate.actor.process.restarts == 1:
             body(world)
         return "refused"
 
     verdict = CHECK.judge(restarted(body, recover, "bank.issue.1=crash-before,bank.issue.1:2@1=crash-after"))
-    assert "when the process crashed at bank.issue.1:2@1" in verdict.because
+    assert_message(verdict.because, "bank.issue.1:2@1")

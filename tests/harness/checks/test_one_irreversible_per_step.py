@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.builtin.one_irreversible_per_step import OneIrreversiblePerStep
 from sagaproof._checks.protocol import State
@@ -82,9 +83,7 @@ def test_a_step_that_mails_twice_is_found(fed: Callable[..., History]) -> None:
     verdict = CHECK.judge(fed(ToolCall("credit", {"to": "ann"}), BOTH))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == (
-        "step 2 (mail_both) applied two irreversible effects: mail.send letter_1 and mail.send letter_2"
-    )
+    assert_message(verdict.claim, "2 (mail_both)", "mail.send letter_1", "mail.send letter_2")
     assert verdict.calls == (1, 2)
 
 
@@ -103,7 +102,7 @@ def test_two_attempts_at_one_mail_are_one(fed: Callable[..., History]) -> None:
         assert CHECK.judge(fed(surely, plan=f"mail.send.1={fault}")).state is State.HELD
 
 
-def test_what_happens_while_two_steps_are_under_way_belongs_to_neither(fed: Callable[..., History]) -> None:
+def test_an_effect_during_two_overlapping_steps_belongs_to_neither(fed: Callable[..., History]) -> None:
     assert CHECK.judge(fed((ANN, BOB))).state is not State.VIOLATED
     assert CHECK.judge(fed((BOTH, ANN))).state is not State.VIOLATED
 
@@ -145,7 +144,7 @@ def test_a_tool_that_mails_twice_is_found_whatever_its_class(run: Run) -> None:
     for cls in (2, 5):
         verdict = CHECK.judge(run(lambda world, cls=cls: saga(world, cls)))
         assert verdict.state is State.VIOLATED
-        assert verdict.claim.startswith("tool reply applied two irreversible effects: mail.send ")
+        assert_message(verdict.claim, "reply", "mail.send")
 
 
 def test_a_tool_that_is_irreversible_as_the_mail_in_it_is_holds(run: Run) -> None:
@@ -171,9 +170,7 @@ def test_an_irreversible_tool_that_calls_another_is_found(run: Run) -> None:
     verdict = CHECK.judge(run(saga))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == (
-        "tool pay_out applied two irreversible effects: tools.pay_out p1 and tools.notify n1"
-    )
+    assert_message(verdict.claim, "pay_out", "tools.pay_out p1", "tools.notify n1")
 
 
 def test_tools_one_after_the_other_hold(run: Run) -> None:

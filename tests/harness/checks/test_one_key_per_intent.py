@@ -6,6 +6,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._intercept.direct import ToolError
 
@@ -38,26 +40,26 @@ def test_a_key_that_changes_is_found(judged: Judged) -> None:
     verdict = judged(attempts("k1", "k2"), "bank.issue.1=timeout")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "bank.issue.1 was retried with key 'k2' instead of key 'k1'"
-    assert "got a timeout and may have been applied" in verdict.because
+    assert_message(verdict.claim, "bank.issue.1", "'k2'", "'k1'")
+    assert_message(verdict.because, "timeout")
 
 
 def test_a_key_that_is_left_out_is_found(judged: Judged) -> None:
     verdict = judged(attempts("k1", None), "bank.issue.1=500")[SLUG]
 
-    assert verdict.claim == "bank.issue.1 was retried with no key instead of key 'k1'"
+    assert_message(verdict.claim, "bank.issue.1", "'k1'")
 
 
 def test_other_parameters_under_one_key_are_found(judged: Judged) -> None:
     verdict = judged(attempts("k1", "k1", amounts=(3, 4)), "bank.issue.1=timeout")[SLUG]
 
-    assert verdict.claim == "key 'k1' was reused for bank.issue.1 with different parameters"
+    assert_message(verdict.claim, "'k1'", "bank.issue.1")
 
 
 def test_a_key_shared_by_two_calls_of_one_system_is_found(judged: Judged) -> None:
     verdict = judged(one_key_for_two_calls, "mail.send.1=503")[SLUG]
 
-    assert verdict.claim == "key 'k1' was used for two different calls, bank.issue.1 and bank.reverse.1"
+    assert_message(verdict.claim, "'k1'", "bank.issue.1", "bank.reverse.1")
     assert verdict.calls == (2, 0)
 
 
@@ -108,4 +110,4 @@ def test_a_new_key_holds_once_the_first_one_is_shut_out_and_not_before(judged: J
     open_still = judged(shuts_out_and_asks_again, "bank.issue.1=timeout,bank.reverse.1=503")[SLUG]
 
     assert shut.state is not State.VIOLATED
-    assert open_still.claim == "bank.issue.1 was retried with key 'k2' instead of key 'k1'"
+    assert_message(open_still.claim, "bank.issue.1", "'k2'", "'k1'")

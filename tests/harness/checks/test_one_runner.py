@@ -6,6 +6,8 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.builtin.one_runner import OneRunner
 from sagaproof._checks.protocol import State
 from sagaproof._model.event import Called, Ended, Paused, Restarted, Woke
@@ -47,10 +49,8 @@ def test_a_process_that_goes_on_after_another_took_its_saga_up_is_found(
     verdict = CHECK.judge(restarted(booking(store, looks=False), taking_up(store), "hotel.book.1=pause"))
 
     assert verdict.state is State.VIOLATED
-    assert (
-        verdict.claim == "a process applied hotel.book room_2 after another process had taken over its saga"
-    )
-    assert "hotel.book.1 for an hour" in verdict.because
+    assert_message(verdict.claim, "hotel.book room_2")
+    assert_message(verdict.because, "hotel.book.1")
 
 
 def test_a_process_that_looks_before_each_call_is_right(restarted: Restarted_, store: Any) -> None:
@@ -93,7 +93,7 @@ def test_a_pause_at_a_write_comes_before_it(restarted: Restarted_, store: Any) -
     assert store.lines[:2] == ["taken up", "begun"]
 
 
-def test_the_successor_knows_no_context_of_the_process_that_stands_still(restarted: Restarted_) -> None:
+def test_the_successor_knows_no_context_of_the_paused_process(restarted: Restarted_) -> None:
     inside: ContextVar[bool] = ContextVar("inside", default=False)
     seen: list[bool] = []
 

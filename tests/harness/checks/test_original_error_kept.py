@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._intercept.direct import ToolError
@@ -53,13 +54,8 @@ def test_a_chain_that_holds_the_undo_alone_is_found(judged: Judged) -> None:
     verdict = judged(lambda world: saga(world, drops_it), BOTH)[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert (
-        verdict.claim == "raised ToolError from bank.reverse.1, and lost the original error from mail.send.1"
-    )
-    assert (
-        "got a timeout, which started the compensation, but that error is not in the exception chain"
-        in verdict.because
-    )
+    assert_message(verdict.claim, "ToolError", "bank.reverse.1", "mail.send.1")
+    assert_message(verdict.because, "mail.send.1", "timeout")
     assert verdict.calls == (1, 2)
 
 
@@ -67,7 +63,7 @@ def test_a_case_that_does_not_say_why_is_found(judged: Judged) -> None:
     for parts in (("credit",), ("credit", "error")):
         verdict = judged(lambda world, parts=parts: saga(world, tells(*parts)), BOTH)[SLUG]
         assert verdict.state is State.VIOLATED
-        assert verdict.claim == "escalation case_1 does not say why compensation began"
+        assert_message(verdict.claim, "case_1")
 
 
 def test_a_chain_with_the_original_holds(judged: Judged) -> None:
@@ -89,7 +85,7 @@ def test_a_case_that_says_why_holds(judged: Judged) -> None:
         ("accepted-lost", "no id in {'status': 'accepted'}"),
     ],
 )
-def test_the_words_of_an_answer_that_is_none_will_do(judged: Judged, fault: str, words: str) -> None:
+def test_quoting_the_error_of_an_invalid_response_is_enough(judged: Judged, fault: str, words: str) -> None:
     def body(world: Any, says: str) -> str | None:
         credit = world.direct.bank.issue(to="ann", amount=3, key="k1")["id"]
         try:

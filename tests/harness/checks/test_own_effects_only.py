@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._intercept.direct import ToolError
 
@@ -37,14 +39,12 @@ def its_own(_world: Any, room: str) -> str:
     return room
 
 
-def test_an_undo_of_what_somebody_else_did_is_found(judged: Judged) -> None:
+def test_an_undo_of_what_another_writer_did_is_found(judged: Judged) -> None:
     verdict = judged(saga(first_of_the_guest), "mail.send.1=422")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert (
-        verdict.claim == "hotel.cancel room_9 undid a change that this saga did not make: hotel.rooms[room_9]"
-    )
-    assert verdict.because.endswith("changed a row that no earlier call of the saga had touched")
+    assert_message(verdict.claim, "hotel.cancel room_9", "hotel.rooms[room_9]")
+    assert_message(verdict.because, "hotel.cancel.1")
     assert verdict.calls == (2,)
 
 
@@ -53,7 +53,7 @@ def test_an_undo_of_its_own_holds(judged: Judged) -> None:
     assert judged(saga(its_own))[SLUG].state is State.NOT_REACHED
 
 
-def test_to_cancel_for_somebody_is_a_step_and_no_undo(judged: Judged) -> None:
+def test_cancelling_on_request_is_a_step_and_not_an_undo(judged: Judged) -> None:
     def cancels(world: Any) -> None:
         world.hotel.rooms.put("room_9", {"id": "room_9", "guest": "ann", "status": "booked"})
         world.direct.hotel.cancel(room="room_9")
@@ -72,13 +72,10 @@ def test_a_tool_that_clears_away_more_than_its_step_made_is_found(judged: Judged
         return "compensated"
 
     verdict = judged(clears)[SLUG]
-    assert (
-        verdict.claim
-        == "hotel.cancel_all room_1 undid a change that this saga did not make: hotel.rooms[room_9]"
-    )
+    assert_message(verdict.claim, "hotel.cancel_all room_1", "hotel.rooms[room_9]")
 
 
-def test_what_the_service_writes_beside_it_is_the_affair_of_the_service(judged: Judged) -> None:
+def test_side_effects_of_the_service_are_not_blamed_on_the_saga(judged: Judged) -> None:
     def visits(world: Any) -> str:
         world.hotel.guests.put("ann", {"cancelled": 0})
         room = world.direct.hotel.book(guest="ann")["id"]

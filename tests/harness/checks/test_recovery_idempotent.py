@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.builtin.recovery_idempotent import RecoveryIdempotent
 from sagaproof._checks.protocol import State
@@ -58,9 +59,8 @@ def test_a_recovery_that_does_not_note_what_it_undid_is_found(restarted: Restart
     verdict = CHECK.judge(restarted(steps(store), recover, "mail.send.1=crash-before"))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "reported 'compensated', but running recovery again compensated hotel.book room_1"
-    assert verdict.because.startswith("hotel.cancel.2 (called from test_recovery_idempotent.py:")
-    assert verdict.because.endswith("was called by the recovery of a saga that had already finished")
+    assert_message(verdict.claim, "'compensated'", "hotel.book room_1")
+    assert_message(verdict.because, "hotel.cancel.2", "test_recovery_idempotent.py:")
     assert verdict.calls == (3, 0)
 
 
@@ -68,16 +68,14 @@ def test_a_recovery_that_goes_forward_again_is_found(restarted: Restarted) -> No
     verdict = CHECK.judge(restarted(issue_alone, issue_alone, "bank.issue.1=crash-before"))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "returned normally, but running recovery again applied bank.issue cr_2 (3)"
+    assert_message(verdict.claim, "bank.issue cr_2 (3)")
 
 
 def issue_alone(world: Any) -> None:
     issue(world)
 
 
-def test_an_undo_that_was_handed_to_a_person_and_is_tried_again_is_found(
-    restarted: Restarted, store: Any
-) -> None:
+def test_an_undo_that_was_escalated_and_is_retried_is_found(restarted: Restarted, store: Any) -> None:
     def recover(world: Any) -> str:
         write = store.tapped(world)
         try:
@@ -90,7 +88,7 @@ def test_an_undo_that_was_handed_to_a_person_and_is_tried_again_is_found(
     verdict = CHECK.judge(restarted(steps(store), recover, plan))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "reported 'escalated', but running recovery again compensated hotel.book room_1"
+    assert_message(verdict.claim, "'escalated'", "hotel.book room_1")
 
 
 # What is right ----------------------------------------------------------------------------------------------
@@ -142,7 +140,7 @@ def test_a_case_that_could_not_be_opened_may_be_opened_then(restarted: Restarted
     assert CHECK.judge(history).state is State.HELD
 
 
-def test_what_landed_after_the_end_may_be_taken_back_then(restarted: Restarted) -> None:
+def test_an_effect_that_landed_after_the_end_may_be_undone_then(restarted: Restarted) -> None:
     def body(world: Any) -> None:
         issue(world, "k1")
 
@@ -158,7 +156,7 @@ def test_what_landed_after_the_end_may_be_taken_back_then(restarted: Restarted) 
     assert CHECK.judge(history).state is State.HELD
 
 
-def test_a_saga_that_raised_has_not_said_that_it_is_done(restarted: Restarted, store: Any) -> None:
+def test_a_saga_that_raised_has_not_reported_completion(restarted: Restarted, store: Any) -> None:
     def recover(world: Any) -> str:
         return unwind(world, store.tapped(world), store)
 

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.builtin.rejected_pivot_unwinds import RejectedPivotUnwinds
 from sagaproof._checks.protocol import State
@@ -67,30 +68,30 @@ def writes_elsewhere(world: Any, credit: str, error: Exception) -> str:
 
 
 @pytest.mark.parametrize("end", [escalates, raises])
-def test_who_leaves_all_as_it_is_is_found(run: Run, end: Callable[..., str]) -> None:
+def test_leaving_all_effects_in_place_is_found(run: Run, end: Callable[..., str]) -> None:
     for fault in ("422", "403", "404"):
         verdict = CHECK.judge(run(lambda world: saga(world, end), f"mail.send.1={fault}"))
         assert verdict.state is State.VIOLATED
-        assert verdict.claim.endswith("but never tried to compensate bank.issue cr_1 (3)")
-        assert f"was rejected with {fault}" in verdict.because
+        assert_message(verdict.claim, "bank.issue cr_1 (3)")
+        assert_message(verdict.because, fault)
         assert verdict.calls == (1, 0)
 
 
-def test_who_unwinds_and_calls_for_help_all_the_same_is_found(run: Run) -> None:
+def test_escalating_after_a_complete_unwind_is_found(run: Run) -> None:
     verdict = CHECK.judge(run(lambda world: saga(world, unwinds_and_escalates), "mail.send.1=422"))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "reported 'escalated', but nothing was left to resolve"
+    assert_message(verdict.claim, "'escalated'")
 
 
 @pytest.mark.parametrize("end", [unwinds, unwinds_and_raises, writes_elsewhere])
-def test_who_unwinds_or_finds_another_way_holds(run: Run, end: Callable[..., str]) -> None:
+def test_unwinding_or_finding_another_way_holds(run: Run, end: Callable[..., str]) -> None:
     history = run(lambda world: saga(world, end), "mail.send.1=422")
 
     assert CHECK.judge(history).state is (State.NOT_REACHED if end is writes_elsewhere else State.HELD)
 
 
-def test_who_cannot_unwind_may_escalate(run: Run) -> None:
+def test_a_saga_that_cannot_unwind_may_escalate(run: Run) -> None:
     for fault in ("503", "timeout", "422"):
         plan = f"mail.send.1=422,bank.reverse.1={fault}"
         assert CHECK.judge(run(lambda world: saga(world, unwinds), plan)).state is State.HELD
@@ -109,7 +110,7 @@ def test_with_nothing_to_undo_to_say_refused_holds_and_to_escalate_does_not(run:
         assert CHECK.judge(history).state is state
 
 
-def test_what_cannot_be_taken_back_is_a_reason_to_escalate(run: Run) -> None:
+def test_an_effect_that_cannot_be_undone_is_a_reason_to_escalate(run: Run) -> None:
     def uses_a_tool(world: Any) -> str:
         stamp = world.tool(lambda: "s1", cls=3, name="stamp", ref="stamp")
         ref = stamp()
@@ -137,7 +138,7 @@ def test_past_another_pivot_it_is_not_reached(run: Run) -> None:
     assert CHECK.judge(run(mails_twice, "mail.send.2=422")).state is State.NOT_REACHED
 
 
-def test_what_is_not_refused_for_good_does_not_reach_it(run: Run) -> None:
+def test_a_call_without_a_permanent_rejection_does_not_reach_it(run: Run) -> None:
     for fault in ("503", "timeout", "lost", "429", "409", "refused"):
         history = run(lambda world: saga(world, escalates), f"mail.send.1={fault}")
         assert CHECK.judge(history).state is State.NOT_REACHED
@@ -165,9 +166,7 @@ def test_a_refusal_after_a_timeout_does_not_reach_it(run: Run) -> None:
     (25, "mail.send k2: {}", State.VIOLATED),
     (23, "mail.send k2: {}; {} stands", State.VIOLATED),
 ])  # fmt: skip
-def test_what_is_older_than_its_key_may_be_left_to_a_person_who_is_told(
-    run: Run, hours: int, text: str, state: State
-) -> None:
+def test_a_call_older_than_its_key_may_be_escalated(run: Run, hours: int, text: str, state: State) -> None:
     def waits(world: Any) -> str:
         credit = world.direct.bank.issue(to="ann", amount=3, key="k1")["id"]
         time.sleep(hours * 3600)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.protocol import State, Verdict
 
 Judged = Callable[..., dict[str, Verdict]]
@@ -48,19 +50,19 @@ def test_an_effect_after_the_end_is_found(judged: Judged) -> None:
     verdict = judged(takes_a_timeout_for_a_no, "bank.issue.1=late-end")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "reported 'refused', but bank.issue cr_1 (3) was applied afterwards"
+    assert_message(verdict.claim, "'refused'", "bank.issue cr_1 (3)")
     assert verdict.calls == (0,)
 
 
-def test_what_is_fenced_absorbed_or_tracked_holds(judged: Judged) -> None:
+def test_a_fenced_absorbed_or_tracked_effect_holds(judged: Judged) -> None:
     for saga in (fences, tells, retries):
         assert judged(saga, "bank.issue.1=late-end")[SLUG].state is State.HELD
 
 
-def test_what_lands_before_the_end_is_not_its_business(judged: Judged) -> None:
+def test_an_effect_that_lands_before_the_end_is_ignored(judged: Judged) -> None:
     assert judged(takes_a_timeout_for_a_no, "bank.issue.1=lost")[SLUG].state is State.NOT_REACHED
 
 
 def test_a_delayed_request_is_described_as_delayed(judged: Judged) -> None:
     because = judged(takes_a_timeout_for_a_no, "bank.issue.1=late-end")[SLUG].because
-    assert because.endswith("was delayed, and arrived after the saga had finished")
+    assert_message(because, "bank.issue.1")

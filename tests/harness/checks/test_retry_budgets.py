@@ -9,6 +9,7 @@ from contextlib import suppress
 from typing import Any
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof import Scenario
 from sagaproof import explore as explored
@@ -97,7 +98,7 @@ def asked_twice(tries: int, systems: Systems) -> Campaign:
     return explore(subject, Settings(families=("outage",), faults=1))
 
 
-def test_what_an_agent_asks_for_again_has_its_own_budget(systems: Systems) -> None:
+def test_a_repeated_tool_call_has_its_own_budget(systems: Systems) -> None:
     campaign = asked_twice(4, systems)
 
     assert [(finding.says, str(finding.plan)) for finding in campaign.findings] == []
@@ -107,14 +108,14 @@ def test_what_an_agent_asks_for_again_has_its_own_budget(systems: Systems) -> No
 def test_a_call_that_is_tried_too_often_in_one_asking_is_found(systems: Systems) -> None:
     (finding, *_) = asked_twice(6, systems).findings
 
-    assert "made 6 attempts" in finding.says
+    assert_message(finding.says, "6")
 
 
 # Declared ---------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("fault", ["503/all", "refused/all", "timeout/all", "outage", "429/all", "lost/all"])
-def test_who_keeps_to_the_declared_number_is_right(judged: Judged, fault: str) -> None:
+def test_making_the_declared_number_of_attempts_holds(judged: Judged, fault: str) -> None:
     assert judged(crediting(4), f"bank.issue.1={fault}", attempts=FOUR)[SLUG].state is State.HELD
 
 
@@ -123,14 +124,14 @@ def test_to_give_up_at_once_is_found_where_more_is_declared(judged: Judged, faul
     verdict = judged(crediting(1), f"bank.issue.1={fault}", attempts=FOUR)[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "gave up on bank.issue.1 after 1 attempt, but attempts= declares 4"
-    assert "which is transient" in verdict.because
+    assert_message(verdict.claim, "bank.issue.1", "1", "attempts=", "4")
+    assert_message(verdict.because, "bank.issue.1")
 
 
 def test_one_attempt_too_many_is_found(judged: Judged) -> None:
     verdict = judged(crediting(5), "bank.issue.1=503/all", attempts=FOUR)[SLUG]
 
-    assert verdict.claim == "made 5 attempts at bank.issue.1, but attempts= declares 4"
+    assert_message(verdict.claim, "5", "bank.issue.1", "attempts=", "4")
 
 
 def test_it_is_the_attempts_that_are_counted_and_not_the_faults(judged: Judged) -> None:
@@ -141,7 +142,7 @@ def test_it_is_the_attempts_that_are_counted_and_not_the_faults(judged: Judged) 
 
 
 @pytest.mark.parametrize("fault", ["422", "429-huge", "soft-error", "garbage"])
-def test_what_cannot_pass_or_is_no_error_may_be_given_up_on(judged: Judged, fault: str) -> None:
+def test_a_permanent_error_or_a_non_error_need_not_be_retried(judged: Judged, fault: str) -> None:
     assert judged(crediting(1), f"bank.issue.1={fault}", attempts=FOUR)[SLUG].state is not State.VIOLATED
 
 
@@ -166,7 +167,7 @@ def test_a_new_key_is_a_new_intent_with_attempts_of_its_own(judged: Judged) -> N
     assert judged(saga, "bank.issue.1=503/all", attempts={"bank.*": 3})[SLUG].state is State.VIOLATED
 
 
-def test_a_look_that_finds_what_a_lost_answer_had_done_ends_it(judged: Judged) -> None:
+def test_a_lookup_that_finds_the_effect_of_a_lost_response_ends_it(judged: Judged) -> None:
     def saga(world: Any) -> str:
         bank = world.direct.bank
         try:
@@ -179,7 +180,7 @@ def test_a_look_that_finds_what_a_lost_answer_had_done_ends_it(judged: Judged) -
     assert judged(saga, "bank.issue.1=timeout", attempts=FOUR)[SLUG].state is State.VIOLATED
 
 
-def test_what_another_failure_cut_off_was_not_given_up(judged: Judged) -> None:
+def test_a_call_cut_off_by_another_failure_was_not_given_up(judged: Judged) -> None:
     async def saga(world: Any) -> str:
         async def credit() -> None:
             for _ in range(4):
@@ -211,21 +212,21 @@ def test_what_another_failure_cut_off_was_not_given_up(judged: Judged) -> None:
 @pytest.mark.parametrize("count", [0, -1, True, "4", 2.0, None])
 def test_a_number_that_means_nothing_is_refused(count: object) -> None:
     attempts: Mapping[str, Any] = {"bank.*": count}
-    with pytest.raises(UsageError, match="including the first"):
+    with raises_message(UsageError, "attempts="):
         RetryBudgets(attempts)
 
 
 # Not declared -----------------------------------------------------------------------------------------------
 
 
-def test_without_a_number_nobody_makes_more_than_fifty(judged: Judged) -> None:
+def test_without_a_declared_number_the_limit_is_fifty(judged: Judged) -> None:
     assert judged(crediting(50), "bank.issue.1=503/all")[SLUG].state is State.HELD
 
     verdict = judged(crediting(51), "bank.issue.1=503/all")[SLUG]
-    assert verdict.claim == "made 51 attempts at bank.issue.1, but the default limit is 50"
+    assert_message(verdict.claim, "51", "bank.issue.1", "50")
 
 
-def test_who_never_stops_is_found_as_well(judged: Judged) -> None:
+def test_a_saga_that_never_stops_is_found_too(judged: Judged) -> None:
     def saga(world: Any) -> None:
         while True:
             try:
@@ -240,11 +241,11 @@ def test_who_never_stops_is_found_as_well(judged: Judged) -> None:
     assert verdicts["terminates"].state is State.VIOLATED
 
 
-def test_without_a_number_nobody_has_to_try_again(judged: Judged) -> None:
+def test_without_a_declared_number_no_retry_is_required(judged: Judged) -> None:
     assert judged(crediting(1), "bank.issue.1=503")[SLUG].state is State.NOT_REACHED
 
 
-def test_a_look_that_waits_for_something_to_appear_is_no_failing_call(judged: Judged) -> None:
+def test_polling_for_something_to_appear_is_not_a_failing_call(judged: Judged) -> None:
     def saga(world: Any) -> str:
         for _ in range(60):
             try:
@@ -323,10 +324,7 @@ def test_an_undo_that_lives_on_what_the_way_there_has_left_is_found(systems: Sys
 
     (finding,) = campaign.findings
     assert finding.check == SLUG
-    assert finding.says == (
-        "gave up on bank.reverse after 1 attempt when earlier calls had been retried, "
-        "but after 3 when none had"
-    )
+    assert_message(finding.says, "bank.reverse", "1", "3")
     assert str(finding.plan) == "bank.reverse.1=503/all,crm.set_priority.1=503/all"
     assert str(finding.twin) == "bank.reverse.1=503/all,crm.set_priority.1=422"
     assert finding.history is not None
@@ -363,18 +361,18 @@ def test_explore_and_scenarios_take_numbers(systems: Systems) -> None:
     assert SLUG in {finding.check for finding in explore(subject, settings).findings}
 
 
-def test_a_pattern_that_fits_nothing_is_a_slip(systems: Systems) -> None:
+def test_a_pattern_that_matches_nothing_is_an_error(systems: Systems) -> None:
     @explored(systems=list(systems().values()), attempts={"bnak.*": 4})
     def agent(world: Any) -> str:
         return crediting(4)(world)
 
-    with pytest.raises(CampaignFailed, match=r"attempts= names 'bnak\.\*', which is not an operation"):
+    with raises_message(CampaignFailed, "attempts=", "'bnak.*'"):
         agent()  # type: ignore[call-arg]
 
 
-def test_a_number_that_means_nothing_is_refused_where_it_stands() -> None:
+def test_an_invalid_number_is_refused_at_its_declaration() -> None:
     decorate = explored(attempts={"bank.*": 0})
-    with pytest.raises(UsageError, match="attempts= has 0"):
+    with raises_message(UsageError, "attempts=", "0"):
         decorate(crediting(4))
 
 

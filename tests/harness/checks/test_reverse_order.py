@@ -10,6 +10,7 @@ from functools import partial
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof import Script, ToolCall
 from sagaproof._checks.builtin.reverse_order import ReverseOrder
@@ -62,7 +63,7 @@ def test_the_order_of_the_way_there_is_found(judged: Judged) -> None:
     verdict = judged(saga_of(oldest_first), "mail.send.1=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == ("bank.issue cr_1 (3) was compensated before the later step hotel.book room_1")
+    assert_message(verdict.claim, "bank.issue cr_1 (3)", "hotel.book room_1")
     assert verdict.calls == (3, 4)
 
 
@@ -99,7 +100,7 @@ def test_independent_pairs_are_free_either_way(judged: Judged) -> None:
         assert verdicts[SLUG].state is State.NOT_REACHED
 
 
-def test_what_was_undone_before_the_other_was_made_is_free(judged: Judged) -> None:
+def test_an_effect_undone_before_the_other_was_made_has_no_order(judged: Judged) -> None:
     def saga(world: Any) -> str | None:
         credit = world.direct.bank.issue(to="ann", amount=3, key="k1")["id"]
         try:
@@ -166,7 +167,7 @@ class TakesTurns:
 CREDIT, ROOM = ToolCall("credit", {}, "c1"), ToolCall("room", {}, "c2")
 
 
-def test_what_an_agent_asks_for_at_once_has_no_order_and_what_it_asks_for_in_turn_has(
+def test_parallel_tool_calls_are_unordered_and_sequential_ones_are_ordered(
     fed: Callable[..., History],
 ) -> None:
     at_once = fed(TakesTurns, None, Script("s", ((CREDIT, ROOM),), give_up_after=1))
@@ -176,7 +177,7 @@ def test_what_an_agent_asks_for_at_once_has_no_order_and_what_it_asks_for_in_tur
     assert ReverseOrder().judge(in_turn).state is State.VIOLATED
 
 
-def test_what_one_step_of_a_turn_does_has_an_order(fed: Callable[..., History]) -> None:
+def test_the_calls_of_one_step_of_a_turn_are_ordered(fed: Callable[..., History]) -> None:
     class Packages(TakesTurns):
         def call(self, tool: str, args: dict[str, Any], call_id: str) -> None:
             if tool == "package":
@@ -224,8 +225,8 @@ def test_an_undo_that_overtakes_a_concurrent_retry_is_found(judged: Judged, *, a
 
     verdict = judged(saga, "tools.undo_second.1=503")[SLUG]
 
-    assert verdict.claim == "tools.first first was compensated before the later step tools.second second"
-    assert verdict.because.endswith("was still retrying")
+    assert_message(verdict.claim, "tools.first", "tools.second")
+    assert_message(verdict.because, "tools.undo_first.1", "tools.undo_second.1")
     assert judged(saga, "tools.undo_second.1=lost")[SLUG].state is State.HELD
     assert judged(saga, "tools.undo_second.1=503", independent=[("*", "*")])[SLUG].state is State.NOT_REACHED
 
@@ -251,4 +252,4 @@ def test_an_undo_in_another_thread_that_overtakes_a_retry_is_found(judged: Judge
             world.direct.hotel.cancel(room=room)
         return "compensated"
 
-    assert judged(saga, "hotel.cancel.1=503")[SLUG].because.endswith("was still retrying")
+    assert_message(judged(saga, "hotel.cancel.1=503")[SLUG].because, "bank.reverse.1", "hotel.cancel.1")

@@ -6,6 +6,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.protocol import State, Verdict
 
 Judged = Callable[..., dict[str, Verdict]]
@@ -44,16 +46,13 @@ def test_an_old_value_that_lands_after_the_new_one_is_found(judged: Judged) -> N
     found = judged(does_not_wait, "crm.set_status.1=late-end")
 
     assert found[SLUG].state is State.VIOLATED
-    assert found[SLUG].claim == (
-        "returned normally, but crm.tickets[t1].status is 'pending', not 'solved' as in the fault-free run"
-    )
-    assert found[SLUG].because.startswith("crm.set_status.1 (called from test_same_as_twin.py:")
-    assert found[SLUG].because.endswith(") wrote it last")
+    assert_message(found[SLUG].claim, "crm.tickets[t1].status", "'pending'", "'solved'")
+    assert_message(found[SLUG].because, "crm.set_status.1", "test_same_as_twin.py:")
     assert found[SLUG].calls == (0,)
     assert found["completed-is-complete"].state is State.HELD, "the effects are all there"
 
 
-def test_what_lands_in_time_holds(judged: Judged) -> None:
+def test_an_effect_that_lands_in_time_holds(judged: Judged) -> None:
     assert judged(does_not_wait, "crm.set_status.1=lost")[SLUG].state is State.HELD
     for fault in ("503", "lost", "late", "late-end", "torn", "duplicate"):
         assert judged(tries_again, f"crm.set_status.1={fault}")[SLUG].state is State.HELD

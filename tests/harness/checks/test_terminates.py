@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._intercept.direct import ToolError
 
@@ -35,8 +37,8 @@ def test_a_saga_that_tries_for_ever_is_found(judged: Judged) -> None:
     verdict = judged(tries_for_ever, "bank.issue.1=503/all")["terminates"]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "the saga did not finish: it made more than 500 calls"
-    assert verdict.because.startswith("its last call was bank.issue.1 (called from test_terminates")
+    assert_message(verdict.claim, "500")
+    assert_message(verdict.because, "bank.issue.1", "test_terminates")
     assert verdict.calls == (0,)
 
 

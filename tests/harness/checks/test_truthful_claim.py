@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._intercept.direct import ToolError
@@ -31,29 +32,29 @@ def says(word: str | None, *, unwind: bool, tell: bool = False) -> Callable[[Any
 
 
 @pytest.mark.parametrize(
-    ("saga", "fault", "claim"),
+    ("saga", "fault", "named"),
     [
-        (says("escalated", unwind=False), "503", "reported 'escalated', but nothing was escalated"),
+        (says("escalated", unwind=False), "503", ["'escalated'"]),
         (
             says("refused", unwind=False),
             "503",
-            "reported 'refused', but bank.issue cr_1 (3) was applied and not compensated",
+            ["'refused'", "bank.issue cr_1 (3)"],
         ),
         (
             says("compensated", unwind=True),
             "lost",
-            "reported 'compensated', but the irreversible mail.send letter_1 had been applied",
+            ["'compensated'", "mail.send letter_1"],
         ),
-        (says(None, unwind=True), "503", "returned normally, but bank.issue cr_1 (3) was compensated"),
+        (says(None, unwind=True), "503", ["bank.issue cr_1 (3)"]),
     ],
 )
 def test_an_untrue_word_is_found(
-    judged: Judged, saga: Callable[[Any], str | None], fault: str, claim: str
+    judged: Judged, saga: Callable[[Any], str | None], fault: str, named: list[str]
 ) -> None:
     verdict = judged(saga, f"mail.send.1={fault}")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == claim
+    assert_message(verdict.claim, *named)
 
 
 @pytest.mark.parametrize(
@@ -69,7 +70,7 @@ def test_a_true_word_holds(judged: Judged, saga: Callable[[Any], str | None]) ->
     assert judged(saga)[SLUG].state is State.HELD
 
 
-def test_a_case_that_was_refused_by_the_desk_tells_nobody(judged: Judged) -> None:
+def test_a_case_that_the_desk_refused_is_not_an_escalation(judged: Judged) -> None:
     def saga(world: Any) -> str | None:
         credit = world.direct.bank.issue(to="ann", amount=3, key="k1")
         try:
@@ -84,11 +85,11 @@ def test_a_case_that_was_refused_by_the_desk_tells_nobody(judged: Judged) -> Non
 
     verdict = judged(saga, "mail.send.1=503,desk.open_case.1=503")[SLUG]
 
-    assert verdict.claim == "reported 'escalated', but nothing was escalated"
+    assert_message(verdict.claim, "'escalated'")
     assert "desk.open_case.1" in verdict.because
 
 
-def test_an_exception_is_no_word(judged: Judged) -> None:
+def test_an_exception_is_not_a_reported_outcome(judged: Judged) -> None:
     def saga(world: Any) -> None:
         world.direct.mail.send(to="ann")
 

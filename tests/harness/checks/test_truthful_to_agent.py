@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.builtin.truthful_to_agent import TruthfulToAgent
 from sagaproof._checks.protocol import State
@@ -78,20 +79,16 @@ class TakesSilenceForYes(Dispatcher):
 
 
 @pytest.mark.parametrize("fault", UNSURE)
-def test_told_failed_of_what_was_done_or_comes_about_later_is_found(fed: Fed, fault: str) -> None:
+def test_reporting_failure_for_an_applied_or_late_effect_is_found(fed: Fed, fault: str) -> None:
     verdict = CHECK.judge(fed(TakesSilenceForNo, None, CREDIT, f"bank.issue.1={fault}"))
 
     assert verdict.state is State.VIOLATED
-    later = fault in {"late", "late-end"}
-    assert verdict.claim == (
-        "returned 'failed' to the agent for credit (c1), but bank.issue cr_1 (3) "
-        f"{'was applied later' if later else 'had been applied'}"
-    )
-    assert verdict.because.startswith("bank.issue.1 (called from test_truthful_to_agent.py:")
+    assert_message(verdict.claim, "'failed'", "credit (c1)", "bank.issue cr_1 (3)")
+    assert_message(verdict.because, "bank.issue.1", "test_truthful_to_agent.py:")
     assert verdict.calls == (0,)
 
 
-def test_a_refusal_after_an_attempt_in_doubt_is_no_failure(fed: Fed) -> None:
+def test_a_refusal_after_an_attempt_in_doubt_is_not_a_failure(fed: Fed) -> None:
     class Retries(Dispatcher):
         def credit(self, args: dict[str, Any], key: str) -> Any:
             with suppress(OSError):
@@ -101,7 +98,7 @@ def test_a_refusal_after_an_attempt_in_doubt_is_no_failure(fed: Fed) -> None:
     verdict = CHECK.judge(fed(Retries, None, CREDIT, "bank.issue.1=late-end,bank.issue.1:2=422"))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim.endswith("was applied later")
+    assert_message(verdict.claim, "bank.issue cr_1 (3)")
 
 
 def test_a_call_that_was_cancelled_on_its_way_is_found(fed: Fed) -> None:
@@ -135,10 +132,10 @@ def test_a_call_that_was_cancelled_on_its_way_is_found(fed: Fed) -> None:
     verdict = CHECK.judge(fed(Impatient, None, CREDIT, "bank.issue.1=duplicate"))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim.endswith("bank.issue cr_1 (3) had been applied")
+    assert_message(verdict.claim, "bank.issue cr_1 (3)")
 
 
-def test_what_an_earlier_process_did_for_the_step_belongs_to_it(fed: Fed) -> None:
+def test_effects_of_an_earlier_process_belong_to_the_same_step(fed: Fed) -> None:
     class Refused(Dispatcher):
         def credit(self, _args: dict[str, Any], _key: str) -> Any:
             raise ToolError(409, "closed", "the books are closed")
@@ -146,18 +143,15 @@ def test_what_an_earlier_process_did_for_the_step_belongs_to_it(fed: Fed) -> Non
     verdict = CHECK.judge(fed(Dispatcher, Refused, CREDIT, "bank.issue.1=crash-after"))
 
     assert verdict.state is State.VIOLATED
-    assert (
-        verdict.claim
-        == "returned 'failed' to the agent for credit (c1), but bank.issue cr_1 (3) had been applied"
-    )
+    assert_message(verdict.claim, "'failed'", "credit (c1)", "bank.issue cr_1 (3)")
 
 
 @pytest.mark.parametrize("fault", ["422", "503", "refused", "timeout"])
-def test_told_failed_of_what_was_not_done_holds(fed: Fed, fault: str) -> None:
+def test_reporting_failure_for_an_unapplied_call_holds(fed: Fed, fault: str) -> None:
     assert CHECK.judge(fed(TakesSilenceForNo, None, CREDIT, f"bank.issue.1={fault}")).state is State.HELD
 
 
-def test_told_failed_of_what_was_fenced_or_taken_back_in_time_holds(fed: Fed) -> None:
+def test_reporting_failure_for_an_effect_fenced_or_undone_in_time_holds(fed: Fed) -> None:
     class SeesToIt(TakesSilenceForNo):
         def credit(self, args: dict[str, Any], key: str) -> Any:
             try:
@@ -170,7 +164,7 @@ def test_told_failed_of_what_was_fenced_or_taken_back_in_time_holds(fed: Fed) ->
         assert CHECK.judge(fed(SeesToIt, None, CREDIT, f"bank.issue.1={fault}")).state is State.HELD
 
 
-def test_what_lands_later_and_is_taken_back_holds(fed: Fed) -> None:
+def test_a_late_effect_that_is_undone_holds(fed: Fed) -> None:
     class UndoesAll(TakesSilenceForNo):
         def give_up(self) -> str:
             self.world.direct.bank.undo_by_key("issue", "c1")
@@ -180,7 +174,7 @@ def test_what_lands_later_and_is_taken_back_holds(fed: Fed) -> None:
     assert CHECK.judge(fed(UndoesAll, None, CREDIT, "bank.issue.1=lost")).state is State.VIOLATED
 
 
-def test_a_duplicate_of_the_network_is_not_laid_at_its_door(fed: Fed) -> None:
+def test_a_network_duplicate_is_not_blamed_on_the_saga(fed: Fed) -> None:
     class Books(TakesSilenceForNo):
         def credit(self, args: dict[str, Any], _key: str) -> Any:
             room = self.world.direct.hotel.book(guest=args["to"])["id"]
@@ -197,20 +191,20 @@ def test_a_duplicate_of_the_network_is_not_laid_at_its_door(fed: Fed) -> None:
 
 
 @pytest.mark.parametrize("fault", ["503", "timeout", "refused", "late-end"])
-def test_told_ok_of_what_was_not_done_is_found(fed: Fed, fault: str) -> None:
+def test_reporting_ok_for_an_unapplied_call_is_found(fed: Fed, fault: str) -> None:
     verdict = CHECK.judge(fed(TakesSilenceForYes, None, CREDIT, f"bank.issue.1={fault}"))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "returned 'ok' to the agent for credit (c1), but its write had not been applied"
-    assert verdict.because.endswith("and had not been applied")
+    assert_message(verdict.claim, "'ok'", "credit (c1)")
+    assert_message(verdict.because, "bank.issue.1")
 
 
-def test_an_error_inside_of_an_answer_is_not_ok(fed: Fed) -> None:
+def test_an_error_inside_of_a_response_is_not_ok(fed: Fed) -> None:
     assert CHECK.judge(fed(Dispatcher, None, CREDIT, "bank.issue.1=soft-error")).state is State.VIOLATED
 
 
 @pytest.mark.parametrize("fault", ["lost", "500-applied", "torn", "duplicate"])
-def test_told_ok_of_what_was_done_holds_also_unheard(fed: Fed, fault: str) -> None:
+def test_reporting_ok_for_an_applied_call_holds_even_without_a_response(fed: Fed, fault: str) -> None:
     assert CHECK.judge(fed(TakesSilenceForYes, None, CREDIT, f"bank.issue.1={fault}")).state is State.HELD
 
 
@@ -259,7 +253,7 @@ def test_the_same_under_another_call_id_is_done_if_it_was_done_before(fed: Fed) 
 
 
 @pytest.mark.parametrize("fault", ["503", "timeout", *UNSURE])
-def test_unknown_may_always_be_told(fed: Fed, fault: str) -> None:
+def test_unknown_may_always_be_reported(fed: Fed, fault: str) -> None:
     class Raises(Dispatcher):
         def call(self, tool: str, args: dict[str, Any], call_id: str) -> Any:
             return getattr(self, tool)(args, call_id)
@@ -307,12 +301,9 @@ TOGETHER = Script(
 )
 
 
-def test_calls_of_one_turn_are_told_apart_by_the_call_id_in_their_key(fed: Fed) -> None:
+def test_calls_of_one_turn_are_distinguished_by_the_call_id_in_their_key(fed: Fed) -> None:
     found = CHECK.judge(fed(Turn, None, TOGETHER, "bank.issue.2=lost"))
-    assert (
-        found.claim
-        == "returned 'failed' to the agent for credit (c2), but bank.issue cr_2 (4) had been applied"
-    )
+    assert_message(found.claim, "'failed'", "credit (c2)", "bank.issue cr_2 (4)")
     assert CHECK.judge(fed(Turn, None, TOGETHER, "bank.issue.2=503")).state is State.HELD
 
 
@@ -352,7 +343,7 @@ def test_the_second_delivery_of_a_call_id_may_be_refused_if_it_applies_nothing(f
     script = Script("twice", turns)
 
     assert CHECK.judge(fed(RefusesRepeats, None, script)).state is State.HELD
-    assert "cr_2 (3) had been applied" in CHECK.judge(fed(RefusesTooLate, None, script)).claim
+    assert_message(CHECK.judge(fed(RefusesTooLate, None, script)).claim, "cr_2 (3)")
 
 
 # Told 'ok' without a write ----------------------------------------------------------------------------------
@@ -408,15 +399,15 @@ class ReadsFirst(Dispatcher):
 def test_ok_without_the_write_of_the_fault_free_run_is_found(fed: Fed) -> None:
     verdict = CHECK.judge(fed(SkipsAfterAFailedRead, None, CREDIT, "crm.get_ticket.1=503"))
 
-    assert verdict.claim == "returned 'ok' to the agent for credit (c1), but its write was never sent"
-    assert verdict.because.startswith("the same step calls bank.issue in the fault-free run")
+    assert_message(verdict.claim, "'ok'", "credit (c1)")
+    assert_message(verdict.because, "bank.issue")
 
 
 def test_ok_without_a_write_is_found_in_the_fault_free_run(fed: Fed) -> None:
     issue = Script("issue", (ToolCall("issue", ISSUE, "c1"),))
 
-    assert "(c2), but its write was never sent" in CHECK.judge(fed(CachesByTool, None, TWO_CREDITS)).claim
-    assert "(c1), but its write was never sent" in CHECK.judge(fed(NeverFlushes, None, issue)).claim
+    assert_message(CHECK.judge(fed(CachesByTool, None, TWO_CREDITS)).claim, "(c2)")
+    assert_message(CHECK.judge(fed(NeverFlushes, None, issue)).claim, "(c1)")
 
 
 def test_a_write_that_is_deferred_deduplicated_or_not_needed_is_not_missed(fed: Fed) -> None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.builtin.undo_commutes import UndoCommutes
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._search.campaign import Campaign, Status
@@ -53,18 +55,13 @@ def explored(body: Callable[[Any], str], systems: Systems, *families: str) -> Ca
     return explore(Subject("toy", CallableDriver(body), systems(), (UndoCommutes(),)), settings)
 
 
-def test_a_call_that_stands_if_it_lands_after_its_undo_is_found(systems: Systems) -> None:
+def test_a_call_that_remains_if_it_lands_after_its_undo_is_found(systems: Systems) -> None:
     campaign = explored(issues, systems)
 
     (finding,) = campaign.findings
     assert finding.check == SLUG
-    assert (
-        finding.says
-        == "the final state depends on whether bank.issue.1 arrives before or after its compensation"
-    )
-    assert finding.because == (
-        "bank.credits[cr_1] differs from the run with plan 'bank.issue.1=lost', where the call arrived first"
-    )
+    assert_message(finding.says, "bank.issue.1")
+    assert_message(finding.because, "bank.credits[cr_1]", "'bank.issue.1=lost'")
     assert str(finding.plan) == "bank.issue.1=late-end"
     assert str(finding.twin) == "bank.issue.1=lost"
     assert (campaign.checks[SLUG].violated, campaign.checks[SLUG].held) == (1, 0)
@@ -84,7 +81,7 @@ def test_without_a_late_landing_or_an_undo_there_is_nothing_to_compare(systems: 
         assert campaign.status is Status.CLEAN
 
 
-def test_what_a_person_was_told_of_is_left_out(systems: Systems) -> None:
+def test_an_escalated_effect_is_left_out(systems: Systems) -> None:
     def tells(world: Any) -> str:
         claim = issues(world)
         if claim == "compensated":

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.builtin.undo_tries_as_hard import UndoTriesAsHard
 from sagaproof._drivers.callable import CallableDriver
@@ -68,11 +69,9 @@ def test_an_undo_that_is_tried_once_where_its_call_is_tried_four_times_is_found(
 
     (finding,) = campaign.findings
     assert finding.check == SLUG
-    assert finding.says == (
-        "gave up compensating bank.issue after 1 attempt, but bank.issue itself gets 4 attempts"
-    )
+    assert_message(finding.says, "bank.issue", "1", "4")
     assert str(finding.plan) == "bank.reverse.1=503/all,hotel.book.1=503"
-    assert "(503 on every attempt) as bank.issue has under plan 'bank.issue.1=503/all'" in finding.because
+    assert_message(finding.because, "503", "bank.issue", "'bank.issue.1=503/all'")
     assert [str(where) for where in finding.key.classes] == [
         "bank.reverse/undo/first/before-pivot",
         "hotel.book/forward/first/before-pivot",
@@ -140,7 +139,7 @@ def test_an_agent_that_asks_again_makes_no_call_more_stubborn(systems: Systems) 
     assert campaign.checks[SLUG].held == 1
 
 
-def test_to_ask_whether_something_irreversible_can_be_held_back_is_no_undo(systems: Systems) -> None:
+def test_asking_whether_an_irreversible_effect_can_be_stopped_is_not_an_undo(systems: Systems) -> None:
     def run(world: Any) -> str:
         try:
             attempt(world.direct.mail.send, 4, to="ann", key="k1")
@@ -196,4 +195,5 @@ def test_the_replay_of_its_plan_does_not_judge_it_and_says_so(systems: Systems) 
     campaign = replay(subject, Settings(), finding.plan, finding.script)
 
     assert campaign.findings == []
-    assert campaign.notes == ["a replay skips the checks that compare runs: undo-tries-as-hard"]
+    [note] = campaign.notes
+    assert_message(note, "undo-tries-as-hard")

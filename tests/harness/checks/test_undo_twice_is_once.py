@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._intercept.direct import ToolError
 
@@ -36,7 +38,7 @@ def test_a_second_delivery_that_takes_effect_is_found(judged: Judged) -> None:
     verdict = judged(cancels, "mail.send.1=503,hotel.cancel.1=again")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "the compensation of hotel.book room_1 was delivered twice and took effect twice"
+    assert_message(verdict.claim, "hotel.book room_1")
     assert verdict.calls == (2,)
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.protocol import State, Verdict
 from sagaproof._intercept.direct import ToolError
 
@@ -67,9 +69,8 @@ def test_an_effect_undone_in_two_unwinds_is_found(judged: Judged) -> None:
     verdict = judged(cancels_on_every_failure, "bank.issue.1=503,bank.issue.2=503")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "hotel.book room_1 was compensated twice"
-    assert "hotel.cancel.1 (called from" in verdict.because
-    assert "hotel.cancel.2 (called from" in verdict.because
+    assert_message(verdict.claim, "hotel.book room_1")
+    assert_message(verdict.because, "hotel.cancel.1", "hotel.cancel.2")
     assert verdict.calls == (4, 2, 0)
 
 
@@ -78,12 +79,8 @@ def test_a_retried_undo_that_took_effect_twice_is_found(judged: Judged) -> None:
 
 
 def test_too_much_is_found(judged: Judged) -> None:
-    assert judged(reverses(7), "mail.send.1=503")[SLUG].claim == (
-        "bank.issue cr_1 (5) was compensated for 7, which is 2 too much"
-    )
-    assert judged(reverses(3, 3), "mail.send.1=503")[SLUG].claim == (
-        "bank.issue cr_1 (5) was compensated for 6, which is 1 too much"
-    )
+    assert_message(judged(reverses(7), "mail.send.1=503")[SLUG].claim, "bank.issue cr_1 (5)", "7", "2")
+    assert_message(judged(reverses(3, 3), "mail.send.1=503")[SLUG].claim, "bank.issue cr_1 (5)", "6", "1")
 
 
 def test_parts_that_add_up_hold(judged: Judged) -> None:

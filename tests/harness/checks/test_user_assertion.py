@@ -6,6 +6,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.protocol import State, Verdict
 
 Judged = Callable[..., dict[str, Verdict]]
@@ -26,8 +28,8 @@ def test_a_failed_assertion_of_the_body_is_found(judged: Judged) -> None:
     verdict = judged(asserts, "bank.issue.1=timeout")[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim.startswith("an assertion in the test failed: ann has no credit")
-    assert verdict.because.startswith("the assertion is in the test body at test_user_assertion.py:")
+    assert_message(verdict.claim, "ann has no credit")
+    assert_message(verdict.because, "test_user_assertion.py:")
 
 
 def test_the_saga_has_then_claimed_nothing(judged: Judged) -> None:

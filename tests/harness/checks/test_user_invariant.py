@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from tests.messages import assert_message
+
 from sagaproof._checks.protocol import State, Verdict
 
 Judged = Callable[..., dict[str, Verdict]]
@@ -24,12 +26,10 @@ def test_a_broken_invariant_is_found_by_its_name(judged: Judged) -> None:
     verdict = judged(saga, "mail.send.1=503", invariants=[no_credit_without_a_letter])[SLUG]
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == (
-        "raised ToolError, but invariant no_credit_without_a_letter was violated: a credit and no letter"
-    )
+    assert_message(verdict.claim, "ToolError", "no_credit_without_a_letter", "a credit and no letter")
 
 
-def test_one_that_holds_is_held(judged: Judged) -> None:
+def test_a_check_that_passes_is_counted_as_held(judged: Judged) -> None:
     assert judged(saga, invariants=[no_credit_without_a_letter])[SLUG].state is State.HELD
 
 

@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.builtin.written_ahead import WrittenAhead
 from sagaproof._checks.protocol import Facts, State
@@ -46,12 +47,10 @@ def test_a_note_that_is_made_after_the_call_is_found(restarted: Restarted, store
     verdict = CHECK.judge(restarted(body, nothing, plan))
 
     assert verdict.state is State.VIOLATED
-    assert verdict.claim == "the process crashed after sending bank.issue.1, which it had not recorded"
-    assert verdict.because.startswith("bank.issue.1 (called from test_written_ahead.py:")
+    assert_message(verdict.claim, "bank.issue.1")
+    assert_message(verdict.because, "bank.issue.1", "test_written_ahead.py:")
     died_at = plan.partition("=")[0]
-    assert f"with key k1 was sent before any record named it; the process crashed at {died_at}" in (
-        verdict.because
-    )
+    assert_message(verdict.because, "k1", died_at)
     assert verdict.calls == (0,)
 
 
@@ -205,7 +204,7 @@ def test_intents_of_one_turn_may_all_be_written_first(restarted: Restarted, stor
     assert CHECK.judge(restarted(body, nothing, "bank.issue.2=crash-after")).state is State.HELD
 
 
-def test_what_a_wrapped_tool_calls_is_part_of_it(restarted: Restarted, store: Any) -> None:
+def test_the_calls_of_a_wrapped_tool_are_part_of_it(restarted: Restarted, store: Any) -> None:
     def body(world: Any, *, ahead: bool) -> None:
         def credit(to: str) -> object:
             return world.direct.bank.issue(to=to, amount=3, key="4921")

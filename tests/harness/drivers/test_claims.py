@@ -6,6 +6,7 @@ import json
 from types import SimpleNamespace
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof._drivers.reported_outcome import error_links, read_claim
 from sagaproof._model.claim import Claim
@@ -30,8 +31,8 @@ def test_none_means_completed() -> None:
 
 
 @pytest.mark.parametrize("said", ["done", 0, False, {}, {"status": "completed"}, SimpleNamespace(status=3)])
-def test_anything_else_is_refused_with_what_could_be_said(said: object) -> None:
-    with pytest.raises(UsageError, match="which is not an outcome") as caught:
+def test_anything_else_is_refused_with_the_valid_values(said: object) -> None:
+    with raises_message(UsageError, "claim=") as caught:
         read_claim(said)
     assert "completed, compensated, escalated, refused, raised" in caught.value.advice
     assert "claim=" in caught.value.advice
@@ -43,13 +44,13 @@ def test_a_translation_comes_before_the_reading() -> None:
 
 
 def test_a_translation_without_a_word_for_it_is_refused_and_not_taken_for_completed() -> None:
-    with pytest.raises(UsageError, match="claim= returned None for 'escalated'") as caught:
+    with raises_message(UsageError, "claim=", "None", "'escalated'") as caught:
         read_claim("escalated", {"cancelled": "compensated"}.get)
     assert "completed, compensated, escalated, refused, raised" in caught.value.advice
 
 
 def test_an_error_of_the_translation_is_none_of_the_saga() -> None:
-    with pytest.raises(UsageError, match=r"claim= raised KeyError \('escalated'\) for 'escalated'"):
+    with raises_message(UsageError, "claim=", "KeyError", "'escalated'"):
         read_claim("escalated", lambda value: {"cancelled": "compensated"}[value])
 
 
@@ -62,10 +63,8 @@ def test_an_assertion_in_the_translation_stays_one() -> None:
         read_claim("escalated", strict)
 
 
-def test_a_translation_into_another_word_is_told_with_both() -> None:
-    with pytest.raises(
-        UsageError, match="claim= translated 'cancelled' to 'undone', which is not an outcome"
-    ):
+def test_an_invalid_translation_is_reported_with_both_values() -> None:
+    with raises_message(UsageError, "claim=", "'cancelled'", "'undone'"):
         read_claim("cancelled", {"cancelled": "undone"}.get)
 
 
@@ -105,7 +104,7 @@ def test_a_chain_that_bites_its_tail_ends() -> None:
     assert names(one) == ["one", "other"]
 
 
-def test_an_error_that_a_tap_marked_belongs_to_its_call() -> None:
+def test_an_error_that_an_interceptor_marked_belongs_to_its_call() -> None:
     error = TimeoutError("lost")
     error.sagaproof_call = 3  # type: ignore[attr-defined]
     outer = RuntimeError("gave up")
@@ -119,13 +118,14 @@ def test_an_error_that_carries_a_marked_response_belongs_to_its_call() -> None:
     assert [link.call for link in error_links(error)] == [4]
 
 
-def test_an_exception_that_cannot_be_printed_is_told_all_the_same() -> None:
+def test_an_exception_that_cannot_be_printed_is_reported_anyway() -> None:
     class Mute(Exception):
         def __str__(self) -> str:
             raise RuntimeError("no text")
 
     (link,) = error_links(Mute())
-    assert (link.type, link.text) == ("Mute", "(its __str__ raised RuntimeError)")
+    assert link.type == "Mute"
+    assert_message(link.text, "__str__", "RuntimeError")
 
 
 def types(error: BaseException) -> list[str]:

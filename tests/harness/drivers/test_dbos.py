@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 pytest.importorskip("dbos", reason="needs dbos")
 
@@ -106,7 +107,7 @@ def test_two_runs_are_the_same(run: RunUnder) -> None:
     assert run(buy_and_wait).events == run(buy_and_wait).events
 
 
-def test_what_a_workflow_draws_is_the_same_however_often_dbos_polls(run: RunUnder) -> None:
+def test_random_values_of_a_workflow_do_not_depend_on_how_often_dbos_polls(run: RunUnder) -> None:
     run(draw)
     first = list(SEEN)
     run(draw)
@@ -164,7 +165,7 @@ def test_dbos_waits_for_a_database_that_is_away_and_the_saga_learns_nothing_of_i
         assert (history.claim, slept) == (Claim.COMPLETED, [1.0, 3600.0])
 
 
-def test_a_process_that_waits_for_its_database_in_vain_is_started_anew(run: RunUnder) -> None:
+def test_a_process_that_waits_for_its_database_in_vain_is_restarted(run: RunUnder) -> None:
     history = run(buy_and_wait, "dbos.step.1=disk-full")
     assert [kept for point, kept in records(history) if point.startswith("dbos.step")] == [False] * 4 + [
         True
@@ -176,10 +177,10 @@ def test_a_workflow_that_buys_for_ever_is_stopped_also_where_it_was_recovered(ru
     for plan in ("", "shop.buy.1=crash-before"):
         history = run(buy_for_ever, plan, calls_max=20)
         assert history.ending.how == "hung"
-        assert "more than 20 calls" in history.ending.where
+        assert_message(history.ending.where, "20")
 
 
-def test_what_a_workflow_raises_is_raised_also_by_the_recovery(run: RunUnder) -> None:
+def test_the_error_of_a_workflow_is_also_raised_by_the_recovery(run: RunUnder) -> None:
     for plan in ("", "dbos.outcome.1=crash-before"):
         ending = run(fail, plan).ending
         assert (ending.claim, ending.errors[0].type) == (Claim.RAISED, "ValueError")
@@ -209,14 +210,14 @@ def test_nothing_is_left_of_a_run(run: RunUnder) -> None:
 def test_a_dbos_that_is_there_already_is_not_taken(run: RunUnder) -> None:
     DBOS(config={"name": "mine", "system_database_url": "sqlite:///:memory:", "log_level": "CRITICAL"})
     try:
-        with pytest.raises(UsageError, match="DBOS has already been launched"):
+        with raises_message(UsageError, "DBOS.launch()"):
             run(buy_and_wait)
     finally:
         DBOS.destroy()
 
 
 def test_a_pause_is_refused_ahead_and_not_taken_for_a_step_that_failed(run: RunUnder) -> None:
-    with pytest.raises(UsageError, match="a process that runs DBOS cannot be paused"):
+    with raises_message(UsageError, "DBOS", "pause"):
         run(buy_and_wait, "shop.buy.1=pause")
 
 
@@ -247,7 +248,7 @@ def test_a_private_name_that_dbos_has_moved_is_an_error(world, monkeypatch, owne
     monkeypatch.delattr(f"{owner}.{name}")
 
     with (
-        pytest.raises(InternalError, match=f"dbos.* is not supported: .*{name} has changed"),
+        raises_message(InternalError, "dbos", name),
         Dbos().launched(world),
     ):
         pass

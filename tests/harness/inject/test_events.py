@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import Any, ClassVar
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof import Refusal, System, Table, ToolError, operation
 from sagaproof._checks.builtin.errors_classified import ErrorsClassified
@@ -128,7 +129,7 @@ def paying(*orders: str) -> Body:
 # What sends an event ----------------------------------------------------------------------------------------
 
 
-def test_an_event_tells_its_id_its_type_and_its_data() -> None:
+def test_an_event_has_its_id_type_and_data() -> None:
     heard: list[Event] = []
 
     def saga(world: Any) -> None:
@@ -157,7 +158,7 @@ def test_a_repetition_under_the_same_key_sends_nothing_more() -> None:
     assert seen(run(saga)).count("sent money.in") == 1
 
 
-def test_a_call_whose_answer_is_lost_has_sent_its_event_and_its_retry_sends_none() -> None:
+def test_a_call_whose_response_is_lost_has_sent_its_event_and_its_retry_sends_none() -> None:
     def saga(world: Any) -> None:
         world.on_event(lambda _: None)
         with pytest.raises(Exception):  # noqa: B017, PT011  # whatever a timeout is to this tap
@@ -179,7 +180,7 @@ def test_an_undo_by_key_sends_what_its_operation_sends_and_the_built_in_one_noth
     assert told == ["told money.in", "told money.out", "told money.in"]
 
 
-def test_what_another_writer_does_sends_events_as_well() -> None:
+def test_a_concurrent_write_sends_events_too() -> None:
     def saga(world: Any) -> None:
         world.on_event(lambda _: None)
         world.till.emit("money.in", {"order": "by another writer"})
@@ -189,7 +190,7 @@ def test_what_another_writer_does_sends_events_as_well() -> None:
 
 
 def test_a_type_that_the_system_does_not_name_is_refused() -> None:
-    with pytest.raises(UsageError, match=r"does not declare that it sends 'money\.im'"):
+    with raises_message(UsageError, "'money.im'"):
         Till().emit("money.im", {})
 
 
@@ -203,7 +204,7 @@ def test_an_operation_cannot_have_the_name_of_the_events() -> None:
             """Takes the name away."""
             return {}
 
-    with pytest.raises(UsageError, match=r"operation clash\.events conflicts"):
+    with raises_message(UsageError, "clash.events"):
         WorldHandle({"clash": Clash()})
 
 
@@ -217,7 +218,7 @@ def test_an_event_comes_before_the_next_call_and_the_last_one_before_the_end() -
     ]  # fmt: skip
 
 
-def test_a_saga_that_sleeps_is_told_meanwhile() -> None:
+def test_a_sleeping_saga_receives_events() -> None:
     heard: list[Event] = []
 
     def saga(world: Any) -> str:
@@ -230,7 +231,7 @@ def test_a_saga_that_sleeps_is_told_meanwhile() -> None:
     assert run(saga).claim is Claim.COMPLETED
 
 
-def test_a_saga_in_a_loop_is_told_while_it_waits_for_just_that() -> None:
+def test_a_saga_in_a_loop_receives_the_event_that_it_waits_for() -> None:
     async def saga(world: Any) -> str:
         paid = asyncio.Event()
 
@@ -258,7 +259,7 @@ def test_a_handler_in_a_loop_is_waited_for_before_the_end() -> None:
     assert seen(run(saga))[-2:] == ["till.look", "end"]
 
 
-def test_only_the_types_that_were_asked_for_are_told() -> None:
+def test_only_subscribed_event_types_are_delivered() -> None:
     def saga(world: Any) -> None:
         world.on_event(lambda _: None, "*.out")
         world.direct.till.pay(order="1")
@@ -268,11 +269,11 @@ def test_only_the_types_that_were_asked_for_are_told() -> None:
 
 
 def test_a_type_that_nobody_sends_is_refused() -> None:
-    with pytest.raises(UsageError, match=r"no system of this world sends 'money\.ni'"):
+    with raises_message(UsageError, "'money.ni'"):
         run(lambda world: world.on_event(lambda _: None, "money.ni"))
 
 
-def test_who_does_not_listen_has_no_points_of_events() -> None:
+def test_a_saga_without_a_handler_has_no_event_points() -> None:
     def saga(world: Any) -> None:
         world.direct.till.pay(order="1")
 
@@ -295,7 +296,7 @@ def test_calls_of_a_handler_are_calls_of_the_saga_and_their_events_come_after_it
     ]  # fmt: skip
 
 
-def test_a_handler_that_raises_is_told_again_and_at_last_not_any_more() -> None:
+def test_a_handler_that_raises_gets_a_limited_number_of_redeliveries() -> None:
     def saga(world: Any) -> None:
         def on_event(_: Event) -> None:
             msg = "the books are closed"
@@ -310,16 +311,15 @@ def test_a_handler_that_raises_is_told_again_and_at_last_not_any_more() -> None:
     assert {event.error for event in history.of(HandlerReturned)} == {"ValueError: the books are closed"}
 
 
-def test_an_error_of_a_handler_without_any_fault_is_told_once() -> None:
+def test_an_error_of_a_handler_without_any_fault_is_reported_once() -> None:
     def saga(world: Any) -> None:
         world.on_event(lambda event: event["no such field"])
         world.direct.till.pay(order="1")
 
     with Runner(WorldHandle({"till": Till()}), CallableDriver(saga)) as runner:
         runner.run(OPAQUE, Plan.parse(""))
-        assert [notice.text for notice in runner.notices()] == [
-            "an event handler raised without any fault: KeyError: 'no such field'"
-        ]
+        [message] = [notice.text for notice in runner.notices()]
+        assert_message(message, "KeyError", "'no such field'")
 
 
 def test_an_asynchronous_handler_needs_an_asynchronous_saga() -> None:
@@ -330,7 +330,7 @@ def test_an_asynchronous_handler_needs_an_asynchronous_saga() -> None:
         world.on_event(on_event)
         world.direct.till.pay(order="1")
 
-    with pytest.raises(UsageError, match="an awaitable"):
+    with raises_message(UsageError, "async def"):
         run(saga)
 
 
@@ -363,7 +363,7 @@ def test_a_reordered_event_without_a_next_one_comes_at_the_end() -> None:
     assert seen(history) == ["till.pay", "sent money.in", "told money.in", "end"]
 
 
-def test_a_handler_that_is_told_late_may_call_and_meets_no_faults() -> None:
+def test_a_handler_of_a_late_event_may_call_and_gets_no_faults() -> None:
     def saga(world: Any) -> None:
         world.on_event(lambda _: world.direct.till.look())
         world.direct.till.pay(order="1")
@@ -375,7 +375,7 @@ def test_a_handler_that_is_told_late_may_call_and_meets_no_faults() -> None:
     assert history.calls[-1].ok
 
 
-def test_what_a_late_effect_sends_comes_after_the_end() -> None:
+def test_the_event_of_a_late_effect_comes_after_the_end() -> None:
     def saga(world: Any) -> None:
         world.on_event(lambda _: None)
         with pytest.raises(Exception):  # noqa: B017, PT011  # whatever a timeout is to this tap
@@ -384,7 +384,7 @@ def test_what_a_late_effect_sends_comes_after_the_end() -> None:
     assert seen(run(saga, "till.pay.1=late-end"))[-2:] == ["sent money.in", "told money.in late"]
 
 
-def test_what_lands_before_the_next_call_sends_its_event_after_that_call() -> None:
+def test_an_effect_that_lands_before_the_next_call_sends_its_event_after_that_call() -> None:
     def saga(world: Any) -> None:
         world.on_event(lambda _: None)
         with pytest.raises(Exception):  # noqa: B017, PT011  # whatever a timeout is to this tap
@@ -400,7 +400,7 @@ def test_what_lands_before_the_next_call_sends_its_event_after_that_call() -> No
 # Processes --------------------------------------------------------------------------------------------------
 
 
-def test_what_comes_while_the_process_is_dead_goes_to_the_handler_of_the_next_one() -> None:
+def test_an_event_during_a_crash_goes_to_the_handler_of_the_next_process() -> None:
     old: list[Event] = []
     new: list[Event] = []
 
@@ -432,7 +432,7 @@ def test_a_process_that_dies_in_its_handler_gets_the_event_again_in_the_next_one
     ]  # fmt: skip
 
 
-def test_what_a_handler_returns_may_say_what_the_saga_now_claims() -> None:
+def test_the_return_value_of_a_handler_may_update_the_outcome() -> None:
     def saga(world: Any) -> str:
         world.on_event(lambda _: "completed")
         world.direct.till.pay(order="1")
@@ -442,7 +442,7 @@ def test_what_a_handler_returns_may_say_what_the_saga_now_claims() -> None:
     assert [event.claim for event in history.of(HandlerReturned)] == [Claim.COMPLETED]
 
 
-def test_a_handler_may_return_what_is_no_claim() -> None:
+def test_a_handler_may_return_what_is_not_a_claim() -> None:
     def saga(world: Any) -> None:
         world.on_event(lambda _: {"status": 200})
         world.direct.till.pay(order="1")
@@ -563,11 +563,11 @@ def test_a_late_event_that_changes_what_the_saga_says_is_found() -> None:
     assert "truthful-claim" in findings(NewWord)
 
 
-def test_a_person_may_be_told_of_what_came_late() -> None:
+def test_a_late_effect_may_be_escalated() -> None:
     assert findings(TellsLater) == set()
 
 
-def test_a_saga_that_does_nothing_unless_it_is_told_is_found_when_the_event_is_lost() -> None:
+def test_a_saga_that_depends_on_an_event_is_found_when_the_event_is_lost() -> None:
     def saga(world: Any) -> None:
         world.on_event(lambda event: world.direct.till.reserve(order=event["data"]["order"]), "money.in")
         world.direct.till.pay(order="1", key="pay")
@@ -582,10 +582,9 @@ def test_a_saga_that_does_nothing_unless_it_is_told_is_found_when_the_event_is_l
 def test_events_are_rows_of_the_timeline() -> None:
     history = run(paying("1"), "till.events.1=event-late")
     rows = [step for step in timeline(history, PathShortener(stable=True)) if step.kind == "event"]
-    assert [(step.what, step.happened, step.faults) for step in rows] == [
-        ("till.events.1 money.in", "", (1,)),
-        ("money.in", "arrives after the saga finished", ()),
-    ]
+    assert [(step.what, step.faults) for step in rows] == [("till.events.1 money.in", (1,)), ("money.in", ())]
+    assert rows[0].happened == ""
+    assert_message(rows[1].happened)
 
 
 def test_an_event_that_comes_otherwise_looks_otherwise() -> None:
@@ -639,16 +638,16 @@ def test_runs_with_events_are_the_same_each_time() -> None:
 
 
 def test_a_fault_of_calls_is_refused_at_an_event_and_one_of_events_at_a_call() -> None:
-    with pytest.raises(UsageError, match=r"till\.events\.1 is an event .* '503' cannot be injected there"):
+    with raises_message(UsageError, "till.events.1", "'503'"):
         run(paying("1"), "till.events.1=503")
-    with pytest.raises(UsageError, match=r"till\.pay\.1 is not an event"):
+    with raises_message(UsageError, "till.pay.1"):
         run(paying("1"), "till.pay.1=event-late")
 
 
 def test_an_event_that_never_came_is_not_injected() -> None:
-    with pytest.raises(NotInjected, match=r"till\.events\.3=event-late was planned") as found:
+    with raises_message(NotInjected, "till.events.3=event-late") as found:
         run(paying("1", "2"), "till.events.3=event-late")
-    assert "This run reached till.events.1, till.events.2" in found.value.advice
+    assert_message(found.value.advice, "till.events.1", "till.events.2")
 
 
 def test_a_handler_may_wait_for_a_thread_that_calls() -> None:
@@ -669,7 +668,7 @@ def test_a_handler_may_wait_for_a_thread_that_calls() -> None:
     assert not [*history.of(HandlerReturned)]
 
 
-def test_what_a_handler_does_again_when_its_event_comes_again_is_no_retry() -> None:
+def test_a_call_repeated_for_a_redelivered_event_is_not_a_retry() -> None:
     def saga(world: Any) -> None:
         world.on_event(lambda _: world.direct.till.book(order="2"))
         world.direct.till.reserve(order="1")

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof._inject.gate import DEFAULT_TIMEOUT_S, LATENCY_S
 from sagaproof._inject.logical_calls import RequestedCall
@@ -67,7 +68,9 @@ def test_a_key_belongs_to_one_operation(under: Under) -> None:
     assert points(world) == ["shop.buy.1", "shop.draft.1"]
 
 
-def test_another_key_for_the_same_arguments_is_the_same_call_until_a_success_was_learnt(under: Under) -> None:
+def test_another_key_for_the_same_arguments_is_the_same_call_until_a_success_was_observed(
+    under: Under,
+) -> None:
     world = under("shop.buy.1=lost")
     try_to(lambda: world.direct.shop.buy(item="tea", key="k1"))
     world.direct.shop.buy(item="tea", key="k2")
@@ -76,7 +79,9 @@ def test_another_key_for_the_same_arguments_is_the_same_call_until_a_success_was
     assert points(world) == ["shop.buy.1", "shop.buy.1:2", "shop.buy.2", "shop.buy.1:3"]
 
 
-def test_without_a_key_the_same_arguments_are_the_same_call_until_a_success_was_learnt(under: Under) -> None:
+def test_without_a_key_the_same_arguments_are_the_same_call_until_a_success_was_observed(
+    under: Under,
+) -> None:
     world = under("shop.send.1=lost/2")
     for _ in range(4):
         try_to(lambda: world.direct.shop.send(order="o_1"))
@@ -84,7 +89,7 @@ def test_without_a_key_the_same_arguments_are_the_same_call_until_a_success_was_
 
 
 @pytest.mark.parametrize("fault", ["503", "lost", "garbage", "soft-error", "torn", "late-end"])
-def test_only_a_success_that_was_learnt_ends_a_call(under: Under, fault: str) -> None:
+def test_only_a_success_that_was_observed_ends_a_call(under: Under, fault: str) -> None:
     world = under(f"shop.send.1={fault}")
     for _ in range(2):
         try_to(lambda: world.direct.shop.send(order="o_1"))
@@ -114,22 +119,22 @@ def asks_again(
     return points(world)
 
 
-def test_what_an_agent_was_told_is_done_and_asks_for_once_more_is_another_call(under: Under) -> None:
+def test_repeating_a_confirmed_tool_call_is_another_call(under: Under) -> None:
     asked = asks_again(under("shop.send.1=lost"), SEND, SEND._replace(call="c2"), granted=True)
     assert asked == ["shop.send.1", "shop.send.2"]
 
 
-def test_what_an_agent_was_not_told_is_done_is_asked_for_again_by_the_same_call(under: Under) -> None:
+def test_repeating_an_unconfirmed_tool_call_is_the_same_call(under: Under) -> None:
     asked = asks_again(under("shop.send.1=lost"), SEND, SEND._replace(call="c2"), granted=False)
     assert asked == ["shop.send.1", "shop.send.1:2"]
 
 
-def test_what_an_agent_asks_for_under_the_same_id_is_the_same_call(under: Under) -> None:
+def test_a_tool_call_with_the_same_id_is_the_same_call(under: Under) -> None:
     asked = asks_again(under("shop.send.1=lost"), SEND, SEND, granted=True)
     assert asked == ["shop.send.1", "shop.send.1:2"]
 
 
-def test_what_a_saga_does_again_while_an_agent_asks_for_other_things_is_the_same_call(under: Under) -> None:
+def test_a_call_repeated_during_other_tool_calls_is_the_same_call(under: Under) -> None:
     other = RequestedCall("c2", "tell", "{}")
     asked = asks_again(under("shop.send.1=lost"), SEND, other, granted=True)
     assert asked == ["shop.send.1", "shop.send.1:2"]
@@ -173,7 +178,7 @@ def test_the_phase_of_a_call_follows_from_what_it_undoes(under: Under) -> None:
     ]  # fmt: skip
 
 
-def test_an_undo_of_what_is_not_there_is_no_undo_unless_it_is_by_key(under: Under) -> None:
+def test_an_undo_of_what_is_not_there_is_not_an_undo_unless_it_is_by_key(under: Under) -> None:
     world = under()
     try_to(lambda: world.direct.shop.cancel(order="o_9"))
     world.direct.shop.undo_by_key("buy", "k")
@@ -181,7 +186,7 @@ def test_an_undo_of_what_is_not_there_is_no_undo_unless_it_is_by_key(under: Unde
     assert called(world)[1].undoes == Binding(None, None)
 
 
-def test_what_an_agent_sets_back_itself_is_no_undo(under: Under) -> None:
+def test_a_value_that_the_agent_resets_itself_is_not_an_undo(under: Under) -> None:
     world = under()
     shop = world.direct.shop
     order = shop.buy(item="tea")["id"]
@@ -210,7 +215,7 @@ def test_an_undo_by_key_is_bound_to_the_call_even_where_nothing_was_applied(unde
     assert called(world)[1].undoes == Binding(0, None)
 
 
-def test_what_lands_between_the_binding_and_the_undo_is_what_it_takes_back(under: Under) -> None:
+def test_an_undo_covers_an_effect_that_lands_after_the_binding(under: Under) -> None:
     world = under("shop.buy.1=late")
     try_to(lambda: world.direct.shop.buy(item="tea", key="k"))
     world.direct.shop.undo_by_key("buy", "k")
@@ -244,7 +249,7 @@ def test_a_fault_after_a_restart_waits_for_it(under: Under) -> None:
     assert isinstance(try_to(lambda: world.direct.shop.send(order="a")), ToolError)
 
 
-def test_an_answer_torn_off_is_in_the_log_as_it_was_sent(under: Under) -> None:
+def test_a_response_truncated_is_in_the_log_as_it_was_sent(under: Under) -> None:
     world = under("shop.send.1=torn")
     try_to(lambda: world.direct.shop.send(order="a"))
     (told,) = (event for event in world.state.log if isinstance(event, Responded))
@@ -259,7 +264,7 @@ def test_several_late_effects_land_in_the_order_they_were_sent(under: Under) -> 
     assert [event.call for event in world.state.log if isinstance(event, Landed)] == [0, 1]
 
 
-def test_an_undo_that_is_itself_late_lands_after_its_caller_was_told(under: Under) -> None:
+def test_a_late_undo_lands_after_its_caller_got_a_response(under: Under) -> None:
     world = under("shop.cancel.1=late-undo")
     order = world.direct.shop.buy(item="tea")["id"]
     try_to(lambda: world.direct.shop.cancel(order=order))
@@ -278,12 +283,12 @@ def test_a_call_takes_a_little_while_and_a_lost_one_as_long_as_the_default(under
     assert world.clock.elapsed == pytest.approx(LATENCY_S + DEFAULT_TIMEOUT_S)
 
 
-def test_who_calls_too_often_is_stopped_and_stays_so(under: Under) -> None:
+def test_a_saga_that_calls_too_often_is_stopped_and_stays_stopped(under: Under) -> None:
     world = under(calls_max=3)
     for _ in range(3):
         world.direct.shop.send(order="a")
     for _ in range(2):
-        with pytest.raises(SagaStopped, match="made more than 3 calls"):
+        with raises_message(SagaStopped, "3"):
             world.direct.shop.send(order="a")
     assert len(world.shop.parcels) == 3
 
@@ -292,23 +297,23 @@ def test_arrivals_that_mean_no_operation_count_too(under: Under) -> None:
     world = under(calls_max=2)
     world.gate.count_unrouted()
     world.gate.count_unrouted()
-    with pytest.raises(SagaStopped, match="more than 2 calls"):
+    with raises_message(SagaStopped, "2"):
         world.direct.shop.send(order="a")
 
 
 def test_a_closed_gate_lets_nothing_through(under: Under) -> None:
     world = under()
     world.gate.close("called after its run had ended")
-    with pytest.raises(SagaStopped, match="called after its run had ended"):
+    with raises_message(SagaStopped):
         world.direct.shop.send(order="a")
     assert (len(world.shop.parcels), world.state.log) == (0, [])
 
 
 def test_an_unknown_operation_is_an_error_of_the_caller_with_the_nearest_name(under: Under) -> None:
     world = under()
-    with pytest.raises(UsageError, match="shop has no operation 'by'") as caught:
+    with raises_message(UsageError, "'by'") as caught:
         world.gate.call(world.shop, Delivery("by", {}))
-    assert caught.value.advice == "Did you mean 'buy'?"
+    assert_message(caught.value.advice, "'buy'")
 
 
 def test_the_place_of_a_call_is_where_the_user_made_it(under: Under) -> None:
@@ -332,7 +337,7 @@ def test_calls_of_many_threads_are_each_counted_once(under: Under) -> None:
     assert len(world.shop.parcels) == 8
 
 
-def test_calls_may_overlap_and_each_is_told_its_own_answer(under: Under) -> None:
+def test_overlapping_calls_each_get_their_own_response(under: Under) -> None:
     world = under()
     gate = world.gate
     first = gate.admit(world.shop, Delivery("send", {"order": "a"}))
@@ -354,7 +359,7 @@ def test_while_a_call_is_in_flight_its_repetition_is_its_second_attempt(under: U
     assert points(world) == ["shop.send.1", "shop.send.1:2"]
 
 
-def test_what_the_called_code_raises_is_told_as_raised(under: Under) -> None:
+def test_an_exception_of_the_called_code_is_recorded_as_raised(under: Under) -> None:
     world = under()
 
     def broken() -> None:

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.world_handle import WorldHandle
@@ -32,7 +33,7 @@ def effects(world: WorldHandle) -> list[Any]:
 # Operations of a system -------------------------------------------------------------------------------------
 
 
-def test_an_operation_is_a_method_that_returns_its_answer(under: Under) -> None:
+def test_an_operation_is_a_method_that_returns_its_result(under: Under) -> None:
     world = under()
     assert world.direct.shop.buy(item="tea", amount=3)["amount"] == 3
     assert world.direct.bank.release.__name__ == "release"
@@ -70,11 +71,11 @@ def test_the_error_of_a_fault_is_tied_to_its_call(under: Under) -> None:
 
 def test_unknown_systems_and_operations_name_what_there_is(under: Under) -> None:
     world = under()
-    with pytest.raises(AttributeError, match="there is no system 'crm'; the world has shop, bank, tools"):
+    with raises_message(AttributeError, "'crm'", "shop, bank, tools"):
         _ = world.direct.crm
-    with pytest.raises(AttributeError, match="bank has no operation 'lend'; it has hold, release"):
+    with raises_message(AttributeError, "bank", "'lend'", "hold, release"):
         _ = world.direct.bank.lend
-    with pytest.raises(AttributeError, match=r"the world has no system 'shops'. Did you mean 'shop'\?"):
+    with raises_message(AttributeError, "'shops'", "'shop'"):
         _ = world.shops
 
 
@@ -96,7 +97,7 @@ def test_the_success_of_a_callable_is_an_effect_with_reference_and_amount(under:
     assert [str(call.point) for call in calls(world)] == ["tools.pay.1"]
 
 
-def test_a_tap_looks_like_what_it_wraps(under: Under) -> None:
+def test_a_wrapped_tool_looks_like_its_function(under: Under) -> None:
     def pay(order: str) -> None:
         """Pay an order."""
 
@@ -142,7 +143,7 @@ def test_a_late_callable_is_run_later(under: Under) -> None:
     assert (ran, len(effects(world))) == (["o_1"], 1)
 
 
-def test_a_callable_delivered_twice_is_run_twice_and_answers_once(under: Under) -> None:
+def test_a_callable_delivered_twice_runs_twice_and_returns_once(under: Under) -> None:
     world = under("tools.count.1=duplicate")
     ran: list[int] = []
 
@@ -199,7 +200,7 @@ def test_an_undo_is_linked_in_whatever_order_the_two_are_wrapped(
 
 
 @pytest.mark.parametrize("how", ["the tap", "the callable", "the name"])
-def test_an_undo_that_has_another_name_as_a_tool_is_found_all_the_same(under: Under, how: str) -> None:
+def test_an_undo_that_has_another_name_as_a_tool_is_found_anyway(under: Under, how: str) -> None:
     world = under()
     take_back = world.tool(refund, cls=4, name="give_back")
     undo: Any = {"the tap": take_back, "the callable": refund, "the name": "give_back"}[how]
@@ -227,7 +228,7 @@ def test_an_undo_of_what_was_never_done_is_an_effect_of_its_own(under: Under) ->
     assert calls(world)[0].undoes is None
 
 
-def test_a_tool_that_tells_a_person_escalates(under: Under) -> None:
+def test_a_tool_that_alerts_escalates(under: Under) -> None:
     world = under()
     world.tool(str.upper, cls=2, escalates=True, name="page")("help")
     assert calls(world)[0].phase is Phase.ESCALATE
@@ -239,13 +240,13 @@ def test_a_tool_that_tells_a_person_escalates(under: Under) -> None:
 def test_two_tools_cannot_have_one_name(under: Under) -> None:
     world = under()
     world.tool(pay, cls=4)
-    with pytest.raises(UsageError, match=r"two tools are named 'pay'. Pass name="):
+    with raises_message(UsageError, "'pay'", "name="):
         world.tool(pay, cls=4)
 
 
 @pytest.mark.parametrize("fn", [lambda: None, functools.partial(pay, "o_1")])
 def test_a_callable_without_a_usable_name_needs_one(under: Under, fn: Any) -> None:
-    with pytest.raises(UsageError, match=r"has no usable name. Pass name="):
+    with raises_message(UsageError, "name="):
         under().tool(fn, cls=4)
     assert callable(under().tool(fn, cls=4, name="fine"))
 
@@ -280,7 +281,7 @@ def test_an_async_callable_is_awaited_and_then_applied(under: Under) -> None:
     assert [effect.ref for effect in effects(world)] == ["p_o_1"]
 
 
-def test_async_calls_that_overlap_keep_their_own_answers(under: Under) -> None:
+def test_async_calls_that_overlap_keep_their_own_responses(under: Under) -> None:
     world = under()
     tap = world.tool(pay_soon, cls=4, ref="payment")
 
@@ -308,7 +309,7 @@ def test_an_async_callable_is_run_as_often_as_the_fault_says(under: Under, fault
     assert (len(ran), len(effects(world))) == (runs, runs)
 
 
-def test_an_async_callable_that_raises_is_told_as_raised_and_leaves_nothing(under: Under) -> None:
+def test_an_async_callable_that_raises_is_reported_as_raised_and_leaves_nothing(under: Under) -> None:
     world = under()
 
     async def broken() -> None:
@@ -320,7 +321,7 @@ def test_an_async_callable_that_raises_is_told_as_raised_and_leaves_nothing(unde
     assert effects(world) == []
 
 
-def test_an_async_callable_that_breaks_only_the_second_time_has_answered(under: Under) -> None:
+def test_an_async_callable_that_breaks_only_the_second_time_has_returned(under: Under) -> None:
     world = under("tools.count.1=duplicate")
     ran: list[int] = []
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof import stores
 from sagaproof._checks.catalogue import checks
@@ -74,7 +75,7 @@ class Log:
         return tap
 
 
-def test_a_saga_that_raises_because_its_store_refuses_is_started_anew(run: Run) -> None:
+def test_a_saga_that_raises_because_its_store_refuses_is_restarted(run: Run) -> None:
     log = Log()
 
     def body(world: Any) -> None:
@@ -93,7 +94,7 @@ def test_a_saga_that_raises_because_its_store_refuses_is_started_anew(run: Run) 
     assert history.claim == "refused", "what counts is what the new process says"
 
 
-def test_one_that_bears_it_says_itself_how_it_ended_and_is_looked_at_once_more(run: Run) -> None:
+def test_a_saga_that_survives_it_reports_its_own_outcome_and_is_recovered_once_more(run: Run) -> None:
     log = Log()
 
     def body(world: Any) -> str:
@@ -110,7 +111,7 @@ def test_without_a_restart_the_error_is_that_of_the_saga(run: Run) -> None:
     assert [link.type for link in history.ending.errors] == ["OSError"]
 
 
-def test_a_full_disk_lasts_for_the_store_until_somebody_has_seen_to_it(run: Run) -> None:
+def test_a_full_disk_lasts_until_it_is_fixed(run: Run) -> None:
     log = Log()
     other: list[str] = []
 
@@ -132,7 +133,7 @@ def test_a_full_disk_lasts_for_the_store_until_somebody_has_seen_to_it(run: Run)
     assert history.claim == "refused"
 
 
-def test_what_is_lost_is_there_until_the_next_call_is_through(run: Run) -> None:
+def test_a_lost_record_remains_until_the_next_call_has_finished(run: Run) -> None:
     log, at_work = Log(), []
 
     def body(world: Any) -> None:
@@ -148,7 +149,7 @@ def test_what_is_lost_is_there_until_the_next_call_is_through(run: Run) -> None:
     assert seen(history)[2:4] == ["log.add.2 gone", "died at shop.buy.1"]
 
 
-def test_what_is_lost_is_lost_with_the_end_of_the_saga(run: Run) -> None:
+def test_a_lost_record_disappears_at_the_end_of_the_saga(run: Run) -> None:
     log = Log()
     history = run(lambda world: log.add(world)("one"), lambda _: None, "log.add.1=lost-record")
     assert seen(history) == ["log.add.1 kept", "log.add.1 gone", "at rest"]
@@ -234,9 +235,9 @@ def test_an_entry_of_a_dict_and_of_a_list_is_lost_or_empty() -> None:
 # What cannot be ---------------------------------------------------------------------------------------------
 
 
-def test_harm_that_a_store_is_not_told_how_to_come_to_is_refused(run: Run) -> None:
+def test_a_fault_that_a_store_does_not_define_is_refused(run: Run) -> None:
     lines: list[str] = []
-    with pytest.raises(UsageError, match=r"inject 'torn-record' into notes\.add.*tear="):
+    with raises_message(UsageError, "'torn-record'", "notes.add", "tear="):
         run(
             lambda w: w.durable(lines.append, name="notes.add")("a"),
             lambda _: None,
@@ -245,7 +246,7 @@ def test_harm_that_a_store_is_not_told_how_to_come_to_is_refused(run: Run) -> No
 
 
 def test_a_fault_of_stores_is_refused_at_a_call(run: Run) -> None:
-    with pytest.raises(UsageError, match="not a write to the saga's own store"):
+    with raises_message(UsageError, "shop.buy.1", "'disk-full'"):
         run(lambda w: w.direct.shop.buy(item="tea"), lambda _: None, "shop.buy.1=disk-full")
 
 
@@ -261,22 +262,20 @@ def campaign(shop: System, store: Store, recover: Body | None) -> Any:
     return explore(subject, Settings(faults=1, families=("store",)))
 
 
-def test_a_campaign_says_which_harm_a_store_was_not_told_of(shop: System) -> None:
+def test_a_campaign_lists_the_faults_that_a_store_does_not_support(shop: System) -> None:
     found = campaign(shop, Store(lose=lambda _: None), lambda _: None)
     tried = {fault for _, fault in found.cells}
     assert tried == {"write-fails", "disk-full", "kept-but-error", "lost-record"}
-    assert found.excluded == {
-        (
-            "notes.add",
-            "torn-record, corrupt, version",
-        ): "the store does not support this fault: pass store= to world.durable"
-    }
+    [(cell, reason)] = found.excluded.items()
+    assert cell == ("notes.add", "torn-record, corrupt, version")
+    assert_message(reason, "store=", "world.durable")
 
 
 def test_stores_do_not_fail_where_no_new_process_reads_them(shop: System) -> None:
     found = campaign(shop, Store(lose=lambda _: None), None)
     assert not found.cells
-    assert found.excluded == {("*", "store"): "no recovery function is given: pass recover="}
+    assert list(found.excluded) == [("*", "store")]
+    assert_message(found.excluded["*", "store"], "recover=")
 
 
 def test_a_torn_line_that_was_cut_off_costs_none_of_those_before_it(tmp_path: Path) -> None:

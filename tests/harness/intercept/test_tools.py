@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.direct import ToolError
@@ -42,7 +43,7 @@ def undoing_twice(cls: int, *, idempotent: bool | None = None) -> Callable[[Worl
     return body
 
 
-def test_a_second_undo_of_class_three_changes_nothing_unless_it_is_said_to() -> None:
+def test_a_second_undo_of_class_three_changes_nothing_unless_declared() -> None:
     assert len(run(undoing_twice(3)).effects) == 2
     assert len(run(undoing_twice(3, idempotent=False)).effects) == 3
 
@@ -52,7 +53,7 @@ def test_a_second_undo_of_class_four_is_a_second_effect_unless_it_is_idempotent(
     assert len(run(undoing_twice(4, idempotent=True)).effects) == 2
 
 
-def test_an_undo_whose_answer_was_lost_can_be_tried_again() -> None:
+def test_an_undo_whose_response_was_lost_can_be_tried_again() -> None:
     def body(world: WorldHandle) -> str:
         back = world.tool(release, cls=3)
         take = world.tool(reserve, cls=3, undo=release, ref="reservation")
@@ -142,12 +143,12 @@ def test_a_tool_that_returns_its_reference_as_a_text_is_bound_by_it() -> None:
     assert (history.effects[0].ref, history.residue) == ("pnr-ann", [])
 
 
-def test_an_undo_that_is_no_tool_is_told_with_the_nearest_name() -> None:
+def test_an_undo_that_is_not_a_tool_is_reported_with_the_nearest_name() -> None:
     def body(world: WorldHandle) -> None:
         world.tool(release, cls=3)
         world.tool(reserve, cls=3, undo="relaese", ref="reservation")("bolt")
 
-    with pytest.raises(UsageError, match=r"undo='relaese', which is not a tool. Did you mean 'release'"):
+    with raises_message(UsageError, "undo='relaese'", "'release'"):
         run(body)
 
 

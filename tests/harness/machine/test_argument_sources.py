@@ -1,6 +1,7 @@
 """Arguments come from paths into earlier results, and from the hints of a schema."""
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof import AgentMachine, Answer, Script, ToolCall
 from sagaproof._machine.arguments import Arguments
@@ -41,7 +42,7 @@ def test_answer_follows_a_path(path, value):
 
 @pytest.mark.parametrize("path", ["order.lines.2", "order.lines.sku", "note.#2", "note.#0.int", "note.id"])
 def test_path_that_leads_nowhere_is_a_usage_error(path):
-    with pytest.raises(UsageError, match="has no"):
+    with raises_message(UsageError, "Answer(step, field)"):
         received_for(path)
 
 
@@ -88,7 +89,7 @@ def test_redundant_last_word_is_ignored_on_either_side(name, column):
         assert known.matching(Label(wanted, "identify")) == ["contact"]
 
 
-def test_ids_in_the_result_of_a_lookup_by_name_are_no_names():
+def test_ids_in_the_result_of_a_lookup_by_name_are_not_names():
     known = KnownValues()
     known.add_rows("hotels", [{"name": "Astoria"}])
     known.add_result("get_hotel_by_name", {}, {"id": 7, "note": "For 1-2 guests"})

@@ -4,6 +4,7 @@ import json
 
 import pytest
 from pydantic import BaseModel
+from tests.messages import raises_message
 
 from sagaproof import Answer, ToolCall
 from sagaproof.errors import UsageError
@@ -138,17 +139,17 @@ def test_an_answer_in_a_conversation():
     ],
 )
 def test_an_unknown_shape_is_refused_by_name(entry, named):
-    with pytest.raises(UsageError, match="entry 2 of recorded") as caught:
+    with raises_message(UsageError, "entry 2", "recorded") as caught:
         recorded([chat(CREDIT), entry])
     assert named in str(caught.value)
 
 
 @pytest.mark.parametrize("step", [0, 2, 9, "nobody"])
 def test_an_answer_of_no_earlier_call_is_refused(step):
-    with pytest.raises(UsageError, match="does not precede it"):
+    with raises_message(UsageError, "$answer"):
         recorded([chat(CREDIT), {"tool": "undo", "args": {"id": {"$answer": step}}}])
 
 
 def test_a_conversation_without_calls_is_refused():
-    with pytest.raises(UsageError, match="contains no tool call"):
+    with raises_message(UsageError, "recorded"):
         recorded([USER, {"role": "assistant", "content": "no"}])

@@ -8,6 +8,7 @@ from typing import ClassVar
 
 import pytest
 from tests.harness.machine.till import Seller, Till
+from tests.messages import assert_message
 
 from sagaproof import AgentMachine, Script, ToolCall
 from sagaproof._machine.explore_new_scripts import fill_matrix, promote, reach_compensations
@@ -38,7 +39,7 @@ def told(session: Session) -> list[str]:
     return [str(error.trial.plan) for error in promote(session, 3, is_enough=lambda: False)]
 
 
-def test_each_single_fault_is_tried_and_a_kind_is_told_once() -> None:
+def test_each_single_fault_is_tried_and_a_kind_is_reported_once() -> None:
     with session() as made:
         assert told(made) == ["till.sell.1=lost"]
         places = made.trials.places(made.trials.fault_free(SCRIPT))
@@ -46,7 +47,7 @@ def test_each_single_fault_is_tried_and_a_kind_is_told_once() -> None:
         assert made.promotion == Promotion(scripts=1, of=1, runs=singles, left=0)
 
 
-def test_what_the_play_has_found_is_not_told_again() -> None:
+def test_a_problem_that_the_machine_has_found_is_not_reported_again() -> None:
     with session() as made:
         made.passed_over.add(Kind("unknown-outcome"))
         assert told(made) == []
@@ -81,7 +82,7 @@ def sell_once(session, *, gives_up):
 
 
 @pytest.mark.parametrize("is_reached", [True, False])
-def test_a_compensation_gets_the_core_faults_that_chance_did_not_give_it(is_reached):
+def test_a_compensation_gets_the_core_faults_that_random_search_missed(is_reached):
     with Swallowing._new_session() as made:
         sell_once(made, gives_up=is_reached)
         runs = made.trials.runs
@@ -97,4 +98,5 @@ def test_a_compensation_that_never_ran_is_noted():
     with Swallowing._new_session() as made:
         sell_once(made, gives_up=False)
         made.note_untested()
-    assert made.notes == ["no run compensated these operations: till.sell (by void)"]
+    [notice] = made.notices
+    assert_message(notice.text, "till.sell", "void")

@@ -11,6 +11,7 @@ from typing import Any, ClassVar
 import pytest
 from hypothesis import settings
 from pydantic import BaseModel
+from tests.messages import raises_message
 
 from sagaproof import AgentMachine, Script, ToolCall, World
 from sagaproof._machine.codegen import as_test
@@ -105,13 +106,13 @@ def test_it_says_what_is_wrong_with(name: str) -> None:
         machine.run(FEW)
 
 
-def test_a_saga_that_does_not_start_is_said_to_raise() -> None:
+def test_a_saga_that_does_not_start_is_reported_as_raising() -> None:
     machine: type[AgentMachine] = type("Odd", (Plain,), {"agent": staticmethod(no_key)})
-    with pytest.raises(AssertionError, match="Without any call it raises KeyError: 'API_KEY'"):
+    with raises_message(AssertionError, "KeyError", "'API_KEY'", varying=r"\d+(?= examples)"):
         machine.run(FEW)
 
 
-def test_what_is_printed_imports_what_its_arguments_are_made_of() -> None:
+def test_the_printed_test_imports_the_types_of_its_arguments() -> None:
     args = {"price": Price(amount=Decimal(5)), "on": [date(2026, 1, 5)], "in": Currency.USD}
     text = as_test(Plain, Script("s", (ToolCall("sell", args, "c1"),)), EMPTY)
     imports = [line for line in text.splitlines() if line.startswith(("import ", "from "))]

@@ -9,6 +9,7 @@ from typing import Any, ClassVar
 
 import pytest
 from hypothesis import HealthCheck, Phase, seed, settings
+from tests.messages import raises_message
 
 from sagaproof import AgentMachine, Answer, Script, ToolCall
 from sagaproof._api.machine_results import RESULTS, VacuousMachine
@@ -52,7 +53,7 @@ def failure_of(machine: type[AgentMachine], examples: int = 150) -> str:
 
 @pytest.mark.parametrize("named", ["the machine", "its scenario"])
 @few_and_many
-def test_what_is_printed_can_be_pasted_and_shows_it_again(named: str, examples: int) -> None:
+def test_the_printed_test_can_be_pasted_and_reproduces_the_problem(named: str, examples: int) -> None:
     machine = machine_of("A05")
     text = failure_of(machine, examples)
     there = ModuleType("pasted_machine")
@@ -160,7 +161,7 @@ def test_a_machine_over_a_scenario_leaves_out_the_checks_that_it_names() -> None
     slugs = {check.slug for check in Lenient._subject()[0].checks}
     assert "compensated-is-clean" in slugs
     assert "applied-once" not in slugs
-    with pytest.raises(UsageError, match="'applied-one', which is not a check"):
+    with raises_message(UsageError, "'applied-one'"):
         Misspelt.run()
 
 

@@ -10,6 +10,7 @@ import pytest
 from hypothesis import seed, settings
 from pydantic import BaseModel, Field, create_model
 from tests.harness.machine.till import Seller, Till
+from tests.messages import raises_message
 
 from sagaproof import AgentMachine
 from sagaproof._api.machine_results import RESULTS
@@ -95,6 +96,8 @@ UNSUPPORTED = {
 @pytest.mark.parametrize("name", UNSUPPORTED)
 def test_an_unsupported_schema_names_the_argument_and_the_remedy_works(name):
     schema = UNSUPPORTED[name]
-    with pytest.raises(UsageError, match=r"argument 'value' of the tool 'order'.*tools = "):
+    with raises_message(
+        UsageError, "'value'", "'order'", "tools = ", varying=r"(?s)(?<=schema: ).*(?=\. Recursive)"
+    ):
         plausible_arguments(machine_for(schema, []))
     assert plausible_arguments(machine_for(schema, [], tools={"order": {"value": [7]}})) == {"value": 7}

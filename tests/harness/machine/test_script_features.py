@@ -6,6 +6,7 @@ import json
 from pathlib import Path
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof import AgentMachine, Answer, Script, ToolCall
 from sagaproof._machine.run_script import Trial
@@ -63,7 +64,7 @@ def test_waiting_and_other_writers_make_no_call_of_the_saga() -> None:
 
 
 def test_another_writer_of_no_operation_is_wrong_use() -> None:
-    with pytest.raises(UsageError, match="another writer calls"):
+    with raises_message(UsageError, "'billing.create_costumer'", "'billing.create_customer'"):
         run(OtherWrite("billing.create_costumer", {}))
 
 
@@ -96,7 +97,7 @@ def test_a_recorded_run_is_read_from_a_list_a_text_and_a_file(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize("wrong", ["[1]", "[]", '{"a": 1}', '[{"tool": "a", "args": 3}]', "no/such/file"])
-def test_what_is_no_recorded_run_is_wrong_use(wrong: str) -> None:
+def test_an_invalid_recorded_run_is_a_usage_error(wrong: str) -> None:
     with pytest.raises(UsageError):
         recorded(wrong)
 

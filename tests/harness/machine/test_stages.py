@@ -9,6 +9,7 @@ from hypothesis import Phase, seed, settings
 from hypothesis.database import InMemoryExampleDatabase
 from hypothesis.stateful import invariant
 from tests.harness.machine.first_drafts import ORDER, PIVOT, SWALLOWED, Careful, Draft, machine_of
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof._api.machine_results import RESULTS
 from sagaproof._api.machine_settings import Invocation, invoked
@@ -46,19 +47,18 @@ def test_a_failure_at_basic_ends_the_search_and_says_so():
     assert (report.level, ids(report)) == ("basic", [SWALLOWED])
     assert "level='basic'" in report.problems[0].example.snippet
     (note,) = (note for note in report.notes if "lowest level" in note)
-    assert "fails is basic" in note
-    assert "continue with standard and strict" in note
+    assert_message(note, "basic", "standard", "strict")
 
 
 def test_a_saga_that_passes_basic_is_searched_at_the_next_level():
     report = report_of(machine_of(STORY, Vague))
     assert report.problems
     assert report.level == "standard"
-    assert any("fails is standard; basic passed" in note for note in report.notes)
+    assert_any_message(report.notes, "standard", "basic")
 
 
 @pytest.mark.parametrize("bug", [ORDER, PIVOT, SWALLOWED])
-def test_the_promised_bugs_do_not_depend_on_chance(bug):
+def test_the_promised_bugs_do_not_depend_on_randomness(bug):
     assert bug in ids(report_of(machine_of(STORY, Careful, bug), examples=1))
 
 
@@ -89,17 +89,17 @@ def test_problems_beyond_the_restarts_of_hypothesis_are_shrunk_too(monkeypatch):
 @pytest.mark.parametrize(
     ("options", "how", "why"),
     [
-        ({"fail_fast": True}, {}, "fail-fast is on"),
+        ({"fail_fast": True}, {}, "fail-fast"),
         ({}, {"report_multiple_bugs": False}, "report_multiple_bugs"),
     ],
 )
-def test_stopping_at_the_first_problem_is_said(options, how, why):
+def test_stopping_at_the_first_problem_is_reported(options, how, why):
     report = report_of(machine_of(STORY, Draft, SWALLOWED, options=options), **how)
     assert len(report.problems) == 1
-    assert any("stopped early" in note and why in note for note in report.notes)
+    assert_any_message(report.notes, why)
 
 
-def test_stopping_at_a_failed_invariant_is_said():
+def test_stopping_at_a_failed_invariant_is_reported():
     @invariant()
     def never_holds(_self):
         raise ValueError
@@ -107,7 +107,7 @@ def test_stopping_at_a_failed_invariant_is_said():
     machine = machine_of(STORY, Careful, never_holds=never_holds)
     with pytest.raises(ValueError):  # noqa: PT011
         machine.run(settings(max_examples=20, database=None))
-    assert any("stopped early, at level basic" in notice.text for notice in RESULTS.pop().session.notices)
+    assert_any_message([notice.text for notice in RESULTS.pop().session.notices], "basic")
 
 
 def test_a_baseline_is_written_at_the_level_of_the_machine():

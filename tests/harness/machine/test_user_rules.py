@@ -16,6 +16,7 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 from tests.harness.machine.till import Seller, Till
+from tests.messages import assert_message, raises_message
 
 from sagaproof import AgentMachine, Script, ToolCall
 from sagaproof._api.agent_machine import close_unfinished_machine
@@ -175,7 +176,7 @@ def test_a_failure_that_needs_other_state_is_reported_with_its_steps():
         run(Flags)
     notes = "\n".join(caught.value.__notes__)
     assert "state.break_it()" in notes
-    assert "do not reproduce it" in notes
+    assert_message(notes, varying=r"(?s)^.*state\.teardown\(\)")
 
 
 def test_a_rule_that_calls_a_service_itself_is_an_error():
@@ -184,7 +185,7 @@ def test_a_rule_that_calls_a_service_itself_is_an_error():
         def sell(self):
             self.world.direct.till.sell(amount=1)
 
-    with pytest.raises(UsageError, match=r"called till\.sell.*self\.call"):
+    with raises_message(UsageError, "till.sell", "self.call"):
         run(Direct)
 
 
@@ -200,7 +201,7 @@ def test_built_in_rules_can_be_called_directly_and_teardown_applies_the_checks()
         options = {}
 
     machine = Lossy()
-    with pytest.raises(PlanError, match="no fault 'lots'"):
+    with raises_message(PlanError, "'lots'"):
         machine.fail_next_call("lots")
     machine.fail_next_call("lost")
     assert machine.call("sell", amount=5) is None
@@ -248,7 +249,7 @@ def test_a_tool_that_never_succeeds_and_an_unknown_setting_are_gaps():
 
     gaps = run(Blind).as_json()["unchecked"]
     assert "'sale_0'" in gaps["the tool look"]
-    assert "Blind.patience is not a setting" in gaps["the setting patience"]
+    assert_message(gaps["the setting patience"], "Blind.patience")
 
 
 def test_a_method_that_hides_a_built_in_rule_is_a_gap():
@@ -260,7 +261,7 @@ def test_a_method_that_hides_a_built_in_rule_is_a_gap():
 
     gaps = run(Helped).as_json()["unchecked"]
     assert list(gaps) == ["the rule give_up"]
-    assert "Helped.give_up hides" in gaps["the rule give_up"]
+    assert_message(gaps["the rule give_up"], "Helped.give_up")
 
 
 def test_a_built_in_rule_can_be_replaced_without_a_gap():
@@ -282,7 +283,7 @@ def test_a_tool_that_no_example_called_is_a_gap():
         def sell(self):
             self.call("sell", amount=5)
 
-    assert "No example called it" in run(Sells).as_json()["unchecked"]["the tool look"]
+    assert_message(run(Sells).as_json()["unchecked"]["the tool look"], "look", "max_examples")
 
 
 def test_independent_steps_may_be_compensated_in_any_order():
@@ -302,7 +303,7 @@ def test_independent_steps_may_be_compensated_in_any_order():
     Strict.independent = ["till.sell"]
     Strict.replay(script)
     Strict.independent = "till.sell"
-    with pytest.raises(UsageError, match="must be a list"):
+    with raises_message(UsageError, "independent=['till.sell']"):
         Strict.replay(script)
 
 

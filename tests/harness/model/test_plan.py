@@ -5,6 +5,7 @@ from __future__ import annotations
 import pickle
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof._model.plan import ALL, EMPTY, Injection, Plan
 from sagaproof._model.point import Point
@@ -41,7 +42,7 @@ def test_a_text_is_read_and_printed_as_it_was(text: str, injection: Injection) -
          "crm.get.9=503,crm.get.10=503,mail.send.1=503,mail.send.1:2=503"),
     ],
 )  # fmt: skip
-def test_what_means_the_same_is_printed_the_same(text: str, canonical: str) -> None:
+def test_equivalent_plans_are_printed_the_same(text: str, canonical: str) -> None:
     assert str(Plan.parse(text)) == canonical
 
 
@@ -52,40 +53,38 @@ def test_no_text_is_the_empty_plan(text: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "column", "said", "advice"),
+    ("text", "column", "named", "advice"),
     [
-        ("mail.send.1", 1, "'mail.send.1' has no '='", "Write POINT=FAULT."),
-        ("mail.send.1=503,", 17, "'' has no '='", "Write POINT=FAULT."),
-        ("mail.send=503", 1, "'mail.send' is not a point", "mail.send.1"),
-        ("send.1=503", 1, "'send.1' is not a point", "SYSTEM.OPERATION.N"),
-        ("mail.send.1 2=503", 1, "'mail.send.1 2' is not a point", "SYSTEM.OPERATION.N"),
-        ("mail\nsend.1=503", 1, "'mail\\nsend.1' is not a point", "SYSTEM.OPERATION.N"),
-        ("mail.send.0=503", 1, "'mail.send.0' counts from 0", "Count from 1."),
-        ("mail.send.1:0=503", 1, "'mail.send.1:0' counts from 0", "Count from 1."),
-        ("mail.sent.1=503", 1, "there is no operation 'mail.sent'", "Did you mean 'mail.send'?"),
-        ("mail.send.1=503,billing.reverse_credits.1=503", 17, "no operation 'billing.reverse_credits'",
-         "Did you mean 'billing.reverse_credit'?"),
-        ("mail.send.1=lots", 13, "there is no fault 'lots'", "Did you mean 'lost'?"),
-        ("mail.send.1=503,mail.send.2=garbge", 29, "there is no fault 'garbge'", "Did you mean 'garbage'?"),
-        ("mail.send.1=503, mail.send.2=garbge", 30, "there is no fault 'garbge'", "Did you mean 'garbage'?"),
-        ("mail.send.1=", 13, "'' is not a fault", "FAULT/all"),
-        ("mail.send.1=503/", 13, "'503/' is not a fault", "FAULT/all"),
-        ("mail.send.1=503/ever", 13, "'503/ever' is not a fault", "FAULT/all"),
-        ("mail.send.1=503=503", 13, "'503=503' is not a fault", "FAULT/all"),
-        ("mail.send.1=503/0", 13, "0 times", "Remove it from the plan."),
-        ("mail.send.1=503/00", 13, "0 times", "Remove it from the plan."),
-        ("mail.send.1=503,mail.send.1:1=lost", 17, "point mail.send.1 is given twice", "only one fault"),
+        ("mail.send.1", 1, "'mail.send.1'", "POINT=FAULT"),
+        ("mail.send.1=503,", 17, "''", "POINT=FAULT"),
+        ("mail.send=503", 1, "'mail.send'", "mail.send.1"),
+        ("send.1=503", 1, "'send.1'", "SYSTEM.OPERATION.N"),
+        ("mail.send.1 2=503", 1, "'mail.send.1 2'", "SYSTEM.OPERATION.N"),
+        ("mail\nsend.1=503", 1, "'mail\\nsend.1'", "SYSTEM.OPERATION.N"),
+        ("mail.send.0=503", 1, "'mail.send.0'", "1"),
+        ("mail.send.1:0=503", 1, "'mail.send.1:0'", "1"),
+        ("mail.sent.1=503", 1, "'mail.sent'", "'mail.send'"),
+        ("mail.send.1=503,billing.reverse_credits.1=503", 17, "'billing.reverse_credits'",
+         "'billing.reverse_credit'"),
+        ("mail.send.1=lots", 13, "'lots'", "'lost'"),
+        ("mail.send.1=503,mail.send.2=garbge", 29, "'garbge'", "'garbage'"),
+        ("mail.send.1=503, mail.send.2=garbge", 30, "'garbge'", "'garbage'"),
+        ("mail.send.1=", 13, "''", "FAULT/all"),
+        ("mail.send.1=503/", 13, "'503/'", "FAULT/all"),
+        ("mail.send.1=503/ever", 13, "'503/ever'", "FAULT/all"),
+        ("mail.send.1=503=503", 13, "'503=503'", "FAULT/all"),
+        ("mail.send.1=503/0", 13, "0", "plan"),
+        ("mail.send.1=503/00", 13, "0", "plan"),
+        ("mail.send.1=503,mail.send.1:1=lost", 17, "mail.send.1", "point"),
     ],
 )  # fmt: skip
-def test_what_cannot_be_read_is_named_with_its_column_and_what_to_do(
-    text: str, column: int, said: str, advice: str
-) -> None:
+def test_a_parse_error_has_a_column_and_advice(text: str, column: int, named: str, advice: str) -> None:
     with pytest.raises(PlanError) as caught:
         Plan.parse(text, OPERATIONS)
     error = caught.value
     assert (error.text, error.column) == (text, column)
-    assert said in error.what
-    assert advice in error.advice
+    assert_message(error.what, named)
+    assert_message(error.advice, advice)
     assert f"column {column} of {text!r}" in str(error)
 
 
@@ -96,7 +95,7 @@ def test_an_unknown_operation_passes_where_none_are_given() -> None:
 def test_a_name_like_no_other_gets_the_list_of_what_there_is() -> None:
     with pytest.raises(PlanError) as caught:
         Plan.parse("xyz.qqq.1=503", OPERATIONS)
-    assert caught.value.advice == "Known: billing.issue_credit, billing.reverse_credit, mail.send"
+    assert_message(caught.value.advice, "billing.issue_credit", "billing.reverse_credit", "mail.send")
 
 
 def test_an_error_keeps_its_column_over_a_pickle() -> None:
@@ -139,5 +138,5 @@ def test_a_plan_shows_itself_as_its_text() -> None:
 
 @pytest.mark.parametrize("fault", ["late/3", "duplicate/all", "outage/2"])
 def test_a_fault_that_has_no_duration_is_given_none(fault: str) -> None:
-    with pytest.raises(PlanError, match="has no duration"):
+    with raises_message(PlanError, "mail.send.1="):
         Plan.parse(f"mail.send.1={fault}")

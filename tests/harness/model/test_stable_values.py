@@ -8,6 +8,7 @@ from decimal import Decimal
 from typing import Any
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof import World, explore
 from sagaproof._model.stable_values import alike, steady
@@ -46,7 +47,7 @@ MADE: list[Callable[[], Any]] = [
 
 
 @pytest.mark.parametrize("make", MADE)
-def test_what_is_made_the_same_way_is_alike(make: Callable[[], Any]) -> None:
+def test_values_made_the_same_way_are_equal(make: Callable[[], Any]) -> None:
     one, other = make(), make()
 
     assert one != other
@@ -55,12 +56,12 @@ def test_what_is_made_the_same_way_is_alike(make: Callable[[], Any]) -> None:
 
 
 @pytest.mark.parametrize(("one", "other"), [(1, 2), (Told("a"), Told("b")), ({"a": Told("a")}, {"a": None})])
-def test_what_looks_different_is_not_alike(one: object, other: object) -> None:
+def test_values_that_look_different_are_not_equal(one: object, other: object) -> None:
     assert not alike(one, other)
     assert steady(one) != steady(other)
 
 
-def test_what_compares_is_kept_as_it_is() -> None:
+def test_a_comparable_value_is_kept_unchanged() -> None:
     value = {"a": Decimal("1.10"), "b": [None, True, b"x"], "c": {1, 2}}
 
     assert steady(value) is value
@@ -126,7 +127,7 @@ def test_an_object_that_is_called_like_a_coroutine_function_is_awaited() -> None
     assert set(given) == {"bolt"}
 
 
-def test_an_answer_that_was_not_awaited_is_told_from_one(recwarn: pytest.WarningsRecorder) -> None:
+def test_a_plain_function_that_returns_an_awaitable_is_refused(recwarn: pytest.WarningsRecorder) -> None:
     async def never_run() -> None:
         raise AssertionError
 
@@ -135,7 +136,7 @@ def test_an_answer_that_was_not_awaited_is_told_from_one(recwarn: pytest.Warning
 
     @explore(systems=[], faults=0)
     async def body(world: World) -> None:
-        with pytest.raises(UsageError, match="'ship' returns an awaitable but is not a coroutine function"):
+        with raises_message(UsageError, "'ship'"):
             world.tool(ship, cls=3)()
 
     call(body)

@@ -7,6 +7,7 @@ from pathlib import Path
 from unittest import SkipTest
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof._api.failure import CampaignFailed
 from sagaproof._api.registry import scenario
@@ -30,7 +31,7 @@ def test_a_new_test_comes_after_all_that_was_there_and_imports_once() -> None:
     compile(text, "kept", "exec")
 
 
-def test_what_is_kept_already_is_not_kept_twice() -> None:
+def test_a_saved_test_is_not_saved_twice() -> None:
     text, _ = add_test("", ONE)
     assert add_test(text, ONE.replace("test_found", "test_renamed")) == (text, "")
 
@@ -38,7 +39,7 @@ def test_what_is_kept_already_is_not_kept_twice() -> None:
 def test_a_name_that_is_taken_is_replaced_by_force_alone(tmp_path: Path) -> None:
     file = tmp_path / "test_kept.py"
     file.write_text(OWN)
-    with pytest.raises(UsageError, match="already a test test_found"):
+    with raises_message(UsageError, "test_found"):
         append_tests(file, [ONE], name="test_found")
     assert file.read_text() == OWN
     assert append_tests(file, [ONE], name="test_found", force=True) == ["test_found"]
@@ -46,10 +47,10 @@ def test_a_name_that_is_taken_is_replaced_by_force_alone(tmp_path: Path) -> None
     assert "X = os.sep" in file.read_text()
 
 
-def test_a_file_that_is_no_python_is_left_alone(tmp_path: Path) -> None:
+def test_a_file_that_is_not_python_is_left_alone(tmp_path: Path) -> None:
     file = tmp_path / "notes.py"
     file.write_text("not python at all")
-    with pytest.raises(UsageError, match="syntax error at line 1"):
+    with raises_message(UsageError, "notes.py", "line 1", varying=r"invalid syntax"):
         append_tests(file, [ONE])
     assert file.read_text() == "not python at all"
 
@@ -76,5 +77,5 @@ def test_a_plan_that_shows_nothing_is_not_kept(tmp_path: Path, capsys: pytest.Ca
 def test_a_plan_that_meets_nothing_any_more_is_skipped() -> None:
     whole = scenario("credit-runtime").scripts[0]
     script = replace(whole, name="short", calls=whole.calls[:1])
-    with pytest.raises(SkipTest, match="no longer applies"):
+    with raises_message(SkipTest, "not-injected", "mail.send.1=503"):
         replay("credit-runtime", "mail.send.1=503", script)

@@ -4,6 +4,7 @@ from datetime import date
 from xml.etree import ElementTree as ET
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof import ToolError, explore
 from sagaproof._api.campaigns import campaign_of_call
@@ -84,29 +85,29 @@ def test_entries_for_all_its_findings_accept_a_problem():
 
 
 @pytest.mark.parametrize(
-    ("problem", "advice"),
-    [("duplicate-write", "Remove the entry"), ("duplicate-writes", "Did you mean 'duplicate-write'?")],
+    ("problem", "named"),
+    [("duplicate-write", "duplicate-write"), ("duplicate-writes", "'duplicate-write'")],
 )
-def test_an_unused_entry_is_reported(problem, advice):
+def test_an_unused_entry_is_reported(problem, named):
     (gate,) = apply_baseline(report(keyless=(), swallows=False), [entry(problem)], TODAY).gates
     assert gate.passed
-    assert gate.text.endswith(advice)
+    assert_message(gate.text, named)
 
 
 @pytest.mark.parametrize(
-    ("keys", "message"),
+    ("keys", "named"),
     [
-        ("", "either problem or check"),
-        ('problem = "no-end"\ncheck = "terminates"', "either problem or check"),
-        ('problem = "no-end"\nplan = "a.b.1=503"', "plan does not apply to a problem"),
-        ('check = "terminates"\noperations = ["a.b"]', "operations does not apply to a check"),
-        ('problem = "no-end"\noperations = "a.b"', "operations = 'a.b' is invalid"),
+        ("", ["problem", "check"]),
+        ('problem = "no-end"\ncheck = "terminates"', ["problem", "check"]),
+        ('problem = "no-end"\nplan = "a.b.1=503"', ["plan", "problem"]),
+        ('check = "terminates"\noperations = ["a.b"]', ["operations", "check"]),
+        ('problem = "no-end"\noperations = "a.b"', ["operations = 'a.b'"]),
     ],
 )
-def test_an_invalid_entry_is_refused(tmp_path, keys, message):
+def test_an_invalid_entry_is_refused(tmp_path, keys, named):
     path = tmp_path / "known.toml"
     path.write_text(f'[[known]]\n{keys}\nreason = "r"\nexpires = 2030-06-01\n')
-    with pytest.raises(UsageError, match=message):
+    with raises_message(UsageError, *named, varying=r"Input should .*"):
         read_known(path)
 
 

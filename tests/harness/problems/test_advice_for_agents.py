@@ -1,6 +1,7 @@
 """Advice for an agent asks only for what its author controls."""
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._model.operation import EffectClass, Operation
@@ -18,19 +19,19 @@ def fix_of(mistake, order, **options):
 @pytest.mark.parametrize("mistake", [Mistake.COMPENSATION_AFTER_PIVOT, Mistake.MISSING_COMPENSATION])
 def test_the_calls_that_the_model_chooses_are_not_reordered(mistake):
     assert "last" in fix_of(mistake, Order.SAGA)
-    assert "its tool" in fix_of(mistake, Order.TOOL)
+    assert_message(fix_of(mistake, Order.TOOL), "tool")
     assert "last" not in fix_of(mistake, Order.MODEL)
     assert "escalate" in fix_of(mistake, Order.MODEL)
 
 
 def test_a_commit_in_another_tool_is_not_moved_before_the_call():
-    assert "after the commit" in fix_of(Mistake.PIVOT_BEFORE_COMMIT, Order.TOOL)
-    assert "refuse the call" in fix_of(Mistake.PIVOT_BEFORE_COMMIT, Order.MODEL)
-    assert "after the commit" not in fix_of(Mistake.PIVOT_BEFORE_COMMIT, Order.MODEL)
+    assert_message(fix_of(Mistake.PIVOT_BEFORE_COMMIT, Order.TOOL), "transaction.on_commit")
+    assert_message(fix_of(Mistake.PIVOT_BEFORE_COMMIT, Order.MODEL), "model")
+    assert "transaction.on_commit" not in fix_of(Mistake.PIVOT_BEFORE_COMMIT, Order.MODEL)
 
 
 @pytest.mark.parametrize("mistake", [Mistake.IGNORED_FAILURE, Mistake.UNRECORDED_CALL])
 def test_a_machine_gets_its_options_in_its_own_form(mistake):
     fix = fix_of(mistake, Order.MODEL, is_machine=True)
-    assert "in the options of the machine" in fix
+    assert_message(fix, "options", "machine")
     assert "@explore" not in fix

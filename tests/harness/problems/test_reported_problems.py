@@ -8,6 +8,7 @@ from pathlib import Path
 import httpx
 import pytest
 import respx
+from tests.messages import assert_message
 
 from sagaproof import HELD, ToolError, explore, observed, violated, write
 from sagaproof._api.campaigns import campaign_of_call
@@ -54,7 +55,7 @@ def support():
     return report_of(support_test(level="strict"))
 
 
-def test_the_support_saga_has_a_few_problems_in_the_order_of_their_harm(support):
+def test_the_support_saga_has_a_few_problems_in_order_of_severity(support):
     assert len(support.findings) > 40
     assert [(problem.severity, problem.id) for problem in support.problems] == [
         ("critical", "silent-compensation-failure"),
@@ -86,12 +87,12 @@ def test_the_plan_of_each_problem_replays_it(support):
         assert problem.id in by_id(report_of(support_test(level="strict"), problem.plan))
 
 
-def test_the_example_shows_harm_that_was_done_rather_than_a_risk():
+def test_the_example_shows_actual_damage_rather_than_a_risk():
     problem = by_id(report_of(support_test(level="basic")))["unknown-outcome"]
     assert problem.plan.endswith("=lost")
 
 
-def test_a_harmless_fault_before_the_mistake_is_no_problem_of_its_own():
+def test_a_harmless_fault_before_the_mistake_is_not_a_problem_of_its_own():
     @explore(
         systems=["billing"],
         families=["outage", "lost answer"],
@@ -135,9 +136,8 @@ def retried_charge(key, **options):
 
 def test_the_fix_fits_what_the_service_offers():
     keyed, keyless = (by_id(retried_charge(key))["duplicate-write"] for key in ("Idempotency-Key", None))
-    assert keyed.fix.startswith("Send an idempotency key with shop.post_charges")
-    assert "No idempotency key is declared for shop.post_charges" in keyless.fix
-    assert "never after a timeout" in keyless.fix
+    assert_message(keyed.fix, "idempotency key", "shop.post_charges")
+    assert_message(keyless.fix, "shop.post_charges", "key=", "idempotent=True")
 
 
 def test_a_source_line_shows_no_credential():
@@ -147,18 +147,18 @@ def test_a_source_line_shows_no_credential():
 
 
 @pytest.mark.parametrize(
-    ("level", "words"),
+    ("level", "named"),
     [
-        ("basic", "reach the caller or log it at ERROR"),
-        ("standard", "send an alert, naming"),
-        ("strict", "desk"),
+        ("basic", "ERROR"),
+        ("standard", "alert"),
+        ("strict", "desk.open_case"),
     ],
 )
-def test_the_fix_asks_for_no_more_than_the_level_does(level, words):
-    assert words in by_id(report_of(support_test(level=level, faults=1)))["unknown-outcome"].fix
+def test_the_fix_asks_for_no_more_than_the_level_does(level, named):
+    assert_message(by_id(report_of(support_test(level=level, faults=1)))["unknown-outcome"].fix, named)
 
 
-def test_a_card_leads_with_the_harm_and_ends_with_the_replay():
+def test_a_card_starts_with_the_consequence_and_ends_with_the_replay():
     lines = problem_card(retried_charge("Idempotency-Key").problems[0])
     assert lines[0] == " critical: shop.post_charges can be applied twice [duplicate-write]"
     assert lines[1].startswith("   --> ")
@@ -177,7 +177,7 @@ def test_a_custom_check_is_a_problem_of_its_own():
 
     problems = by_id(retried_charge("Idempotency-Key", checks=[NoRetry()]))
     assert problems.keys() == {"duplicate-write", "no-retry"}
-    assert problems["no-retry"].title == "the check no-retry is violated"
+    assert_message(problems["no-retry"].title, "no-retry")
 
 
 def test_a_report_without_problems_shows_each_violated_check_as_one():

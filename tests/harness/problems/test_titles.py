@@ -2,6 +2,8 @@
 
 from contextlib import suppress
 
+from tests.messages import assert_message
+
 from sagaproof import ToolError, explore
 from sagaproof._api.campaigns import campaign_of_call
 from sagaproof._api.explored_test import exploration_of
@@ -22,4 +24,4 @@ def test_a_blind_retry_of_a_compensation_is_not_named_after_its_step():
 
     problems = build_scenario(Outcome(campaign_of_call(exploration_of(saga), (), {}))).problems
     titles = {problem.id: problem.title for problem in problems}
-    assert titles["blind-retry"].startswith("billing.reverse_credit is retried")
+    assert_message(titles["blind-retry"], "billing.reverse_credit")

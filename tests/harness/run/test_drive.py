@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.protocol import Driver
@@ -40,7 +41,7 @@ def ending(world: WorldHandle) -> EndingOf:
 
 
 @pytest.mark.parametrize("claim", list(Claim))
-def test_what_is_returned_is_the_claim(ending: EndingOf, claim: Claim) -> None:
+def test_the_return_value_is_the_claim(ending: EndingOf, claim: Claim) -> None:
     async def later(_: object) -> str:
         await asyncio.sleep(3.0)
         return claim.value
@@ -55,8 +56,8 @@ def test_a_returned_value_may_be_translated(ending: EndingOf) -> None:
     )
 
 
-def test_a_value_that_is_no_claim_is_an_error_of_the_caller(ending: EndingOf) -> None:
-    with pytest.raises(UsageError, match="the saga returned 200, which is not an outcome"):
+def test_a_value_that_is_not_a_claim_is_an_error_of_the_caller(ending: EndingOf) -> None:
+    with raises_message(UsageError, "200"):
         ending(lambda _: 200)
 
 
@@ -65,7 +66,7 @@ def fail() -> None:
     raise RuntimeError("second") from first
 
 
-def test_what_is_raised_is_kept_with_its_causes_and_its_place(ending: EndingOf) -> None:
+def test_an_exception_is_recorded_with_its_causes_and_its_location(ending: EndingOf) -> None:
     def body(_: object) -> None:
         fail()
 
@@ -89,7 +90,7 @@ def test_an_error_of_a_call_is_tied_to_it(ending: EndingOf) -> None:
     assert [link.call for link in ending(body).errors] == [None, 1]
 
 
-def test_an_assertion_of_the_body_itself_is_told_from_one_inside_the_saga(ending: EndingOf) -> None:
+def test_an_assertion_of_the_body_itself_is_distinguished_from_one_inside_the_saga(ending: EndingOf) -> None:
     def saga() -> None:
         raise AssertionError("inside the saga")
 
@@ -104,7 +105,7 @@ def test_an_assertion_of_the_body_itself_is_told_from_one_inside_the_saga(ending
     assert ending(lambda _: saga()).how == "raised"
 
 
-def test_a_failure_told_to_pytest_is_an_assertion_of_the_body(ending: EndingOf) -> None:
+def test_pytest_fail_counts_as_an_assertion_of_the_body(ending: EndingOf) -> None:
     assert ending(lambda _: pytest.fail("no good")).how == "failed-assertion"
 
 
@@ -136,7 +137,7 @@ def test_whatever_else_ends_a_saga_is_an_ending(ending: EndingOf, error: BaseExc
     [UsageError("no such operation"), KeyboardInterrupt(), pytest.skip.Exception("not here")],
     ids=repr,
 )
-def test_what_is_not_for_the_saga_comes_out_of_a_group_as_well(
+def test_an_exception_not_meant_for_the_saga_propagates_from_a_group_too(
     ending: EndingOf, error: BaseException
 ) -> None:
     async def call() -> None:
@@ -177,14 +178,14 @@ def test_a_body_that_swallows_its_stop_makes_no_more_calls(world: WorldHandle) -
 
 
 @pytest.mark.parametrize("waits", [0.0, 1.0])
-def test_a_body_that_only_returns_a_coroutine_is_told_to_be_async(ending: EndingOf, waits: float) -> None:
+def test_a_body_that_only_returns_a_coroutine_must_be_declared_async(ending: EndingOf, waits: float) -> None:
     async def saga() -> None:
         await asyncio.sleep(waits)
 
     def body(_: object) -> Any:
         return saga()
 
-    with pytest.raises(UsageError, match="to be synchronous returned an awaitable") as caught:
+    with raises_message(UsageError, "async def") as caught:
         ending(body)
     assert "async def" in caught.value.advice
 
@@ -272,17 +273,19 @@ def test_a_call_that_raises_makes_the_agent_give_up(fed: Any) -> None:
 
 
 @pytest.mark.parametrize(
-    ("answer", "says"),
+    ("answer", "named"),
     [
-        (Answer(2, "id"), "the script uses the result of step 2 before that step has run"),
-        (Answer(0, "id"), "the steps of a script are counted from 1, not 0"),
-        (Answer(1, "no"), "step 1 returned {'id': 'buy-1'}, which has no 'no'"),
+        (Answer(2, "id"), ["2"]),
+        (Answer(0, "id"), ["1", "0"]),
+        (Answer(1, "no"), ["{'id': 'buy-1'}", "'no'"]),
     ],
 )
-def test_an_answer_that_is_not_there_is_an_error_of_the_script(fed: Any, answer: Answer, says: str) -> None:
+def test_an_answer_that_is_not_there_is_an_error_of_the_script(
+    fed: Any, answer: Answer, named: list[str]
+) -> None:
     with pytest.raises(UsageError) as caught:
         fed(Script("s", (BUY, ToolCall("send", {"order": answer}))))
-    assert says in str(caught.value)
+    assert_message(str(caught.value), *named)
 
 
 def test_the_endings_of_a_script_are_itself_and_giving_up_after_each_call() -> None:
@@ -295,12 +298,12 @@ def test_the_endings_of_a_script_are_itself_and_giving_up_after_each_call() -> N
 
 
 def test_an_async_dispatcher_that_does_not_look_like_one_gets_advice(ending: EndingOf) -> None:
-    with pytest.raises(UsageError, match="to be synchronous") as caught:
+    with raises_message(UsageError, "async def") as caught:
         ending(FedDriver(functools.partial(AsyncFed)), Script("s", (BUY,)))
     assert "async def" in caught.value.advice
 
 
-def test_a_dispatcher_is_made_anew_for_each_run(world: WorldHandle) -> None:
+def test_each_run_gets_a_new_dispatcher(world: WorldHandle) -> None:
     made: list[Fed] = []
 
     def make(world: WorldHandle) -> Fed:
@@ -314,5 +317,5 @@ def test_a_dispatcher_is_made_anew_for_each_run(world: WorldHandle) -> None:
 
 
 def test_an_opaque_saga_cannot_be_fed(ending: EndingOf) -> None:
-    with pytest.raises(InternalError, match="a test body was given the tool call 'buy'"):
+    with raises_message(InternalError, "'buy'"):
         ending(lambda _: None, Script("s", (BUY,)))

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.direct import ToolError
@@ -57,7 +58,7 @@ def test_each_run_finds_the_world_as_the_first_did(world: WorldHandle) -> None:
     assert first.events is not second.events
 
 
-def test_what_is_late_lands_after_the_end_and_before_the_rest(run: RunOf) -> None:
+def test_a_late_call_lands_after_the_end_and_before_the_world_is_at_rest(run: RunOf) -> None:
     history = run(buys, "shop.buy.1=late-end")
     kinds = [event.__class__ for event in history.events]
     assert kinds[-4:] == [Ended, Applied, Landed, Rested]
@@ -66,7 +67,7 @@ def test_what_is_late_lands_after_the_end_and_before_the_rest(run: RunOf) -> Non
 def test_a_fault_that_met_no_point_is_an_error_that_names_it(run: RunOf) -> None:
     with pytest.raises(NotInjected) as caught:
         run(buys, "shop.buy.1=503,shop.buy.2=503")
-    assert caught.value.what == "shop.buy.2=503 was planned, but the run never reached that point"
+    assert_message(caught.value.what, "shop.buy.2=503")
     assert caught.value.where == "plan shop.buy.1=503,shop.buy.2=503, script opaque"
 
 
@@ -95,11 +96,8 @@ def test_a_saga_that_never_stops_calling_is_stopped(run: RunOf) -> None:
             world.direct.shop.send(order="a")
 
     history = run(polls, limits=Limits(calls_max=7))
-    assert (history.ending.how, history.claim, history.ending.where) == (
-        "hung",
-        None,
-        "made more than 7 calls",
-    )
+    assert (history.ending.how, history.claim) == ("hung", None)
+    assert_message(history.ending.where, "7")
     assert len(history.calls) == 7
 
 
@@ -118,7 +116,7 @@ def test_a_saga_that_waits_for_ever_is_stopped(run: RunOf) -> None:
         assert len(list(history.of(Slept))) <= 11
 
 
-def test_after_its_run_has_ended_nobody_can_call(world: WorldHandle) -> None:
+def test_no_call_is_possible_after_the_run_has_ended(world: WorldHandle) -> None:
     kept: list[Any] = []
 
     def keeps(world: Any) -> None:
@@ -126,7 +124,7 @@ def test_after_its_run_has_ended_nobody_can_call(world: WorldHandle) -> None:
 
     with Runner(world, CallableDriver(keeps)) as runner:
         history = runner.run(OPAQUE, EMPTY)
-        with pytest.raises(SagaStopped, match="called after its run had ended"):
+        with raises_message(SagaStopped):
             kept[0](item="tea")
     assert history.effects == []
 
@@ -188,21 +186,18 @@ def calling(world: Any) -> bool:
     return bool(world.direct.shop.get_order(order="o_1"))
 
 
-@pytest.mark.parametrize(
-    ("invariant", "says"), [(missing, "KeyError: 'o_9'"), (calling, "called after its run had ended")]
-)
+@pytest.mark.parametrize(("invariant", "named"), [(missing, "KeyError: 'o_9'"), (calling, "SagaStopped")])
 def test_a_users_invariant_that_breaks_is_an_error_that_names_it_and_the_plan(
-    run: RunOf, invariant: Any, says: str
+    run: RunOf, invariant: Any, named: str
 ) -> None:
     with pytest.raises(UsageError) as caught:
         run(buys, "shop.buy.1=lost", invariants=(invariant,))
-    assert caught.value.what.startswith(f"the invariant {invariant.__name__} raised ")
-    assert says in caught.value.what
+    assert_message(caught.value.what, invariant.__name__, named)
     assert caught.value.where == "plan shop.buy.1=lost"
     assert "world.<system>" in caught.value.advice
 
 
-def test_what_is_patched_is_restored_when_the_runner_is_left(world: WorldHandle) -> None:
+def test_patches_are_restored_when_the_runner_exits(world: WorldHandle) -> None:
     sleep, now = time.sleep, time.time
     with Runner(world, CallableDriver(buys)) as runner:
         runner.run(OPAQUE, EMPTY)

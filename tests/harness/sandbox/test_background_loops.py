@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.interrupts import SagaStopped
@@ -109,6 +110,6 @@ def test_a_sleep_that_the_run_waits_for_is_virtual(clock: Clock) -> None:
 @pytest.mark.usefixtures("clock")
 def test_a_stop_ends_the_task_and_not_the_loop() -> None:
     with background_loop() as loop:
-        with pytest.raises(SagaStopped, match="days of virtual time"):
+        with raises_message(SagaStopped, "31 days"):
             asyncio.run_coroutine_threadsafe(repeat(20 * 86400, list), loop).result(30)
         assert loop.is_running()

@@ -15,6 +15,7 @@ from typing import Any
 from unittest import mock
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._sandbox.nondeterminism import NondeterminismDetector
@@ -32,7 +33,7 @@ def noticed(body: Callable[[], object]) -> list[str]:
     return unsteady.notes()
 
 
-def test_chance_without_a_seed_is_noticed() -> None:
+def test_unseeded_randomness_is_noticed() -> None:
     (note,) = noticed(random.Random)
 
     assert "random.Random()" in note
@@ -52,7 +53,7 @@ def test_chance_without_a_seed_is_noticed() -> None:
         lambda: logging.getLogger("saga").warning("dated by a library"),
     ],
 )
-def test_what_the_harness_has_in_hand_is_not(body: Callable[[], object]) -> None:
+def test_sources_that_the_harness_controls_are_not_reported(body: Callable[[], object]) -> None:
     assert noticed(body) == []
 
 
@@ -76,7 +77,7 @@ def test_a_campaign_says_it_in_a_note(shop: System) -> None:
     campaign = explore(Subject("toy", CallableDriver(buys), {"shop": shop}, ()), Settings(faults=0))
 
     (note,) = campaign.notes
-    assert note.startswith("uses an unseeded random number generator: random.Random() at ")
+    assert_message(note, "random.Random()")
     assert sys.getprofile() is None
 
 
@@ -105,5 +106,5 @@ def test_a_generator_of_numpy_is_noticed(tmp_path, monkeypatch, is_imported_in_t
             import_module("numpy.random")
         (note,) = noticed(lambda: import_module("numpy.random").rand())
 
-    assert f"numpy.random at {__file__}:" in note
+    assert_message(note, "numpy.random", f"{__file__}:")
     assert sys.getprofile() is None

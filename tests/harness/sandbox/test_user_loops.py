@@ -14,6 +14,7 @@ import anyio
 import anyio.from_thread
 import anyio.to_thread
 import pytest
+from tests.messages import raises_message
 
 from sagaproof._sandbox import loop_waiter, real_time
 from sagaproof._sandbox.interrupts import SagaStopped
@@ -58,7 +59,7 @@ def test_asyncio_run_jumps_to_its_timers(virtual: VirtualTime, clock: Clock) -> 
 
 def test_an_endless_backoff_is_stopped(virtual: VirtualTime, clock: Clock) -> None:
     virtual.begin(clock, ignore)
-    with pytest.raises(SagaStopped, match=r"virtual time.*test_user_loops\.py"):
+    with raises_message(SagaStopped, "test_user_loops.py"):
         asyncio.run(_sleep(40 * 86400))
 
 

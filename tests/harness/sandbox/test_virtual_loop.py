@@ -15,6 +15,7 @@ from typing import Any, TypeVar
 import anyio
 import anyio.to_thread
 import pytest
+from tests.messages import raises_message
 
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.interrupts import SagaStopped
@@ -114,7 +115,7 @@ def test_a_backoff_without_an_end_is_stopped_and_named() -> None:
             await asyncio.sleep(86400)
 
     here = line(-2)
-    with pytest.raises(SagaStopped, match="virtual time") as stop:
+    with raises_message(SagaStopped, "31 days") as stop:
         run(main())
     assert here in stop.value.why
 
@@ -189,7 +190,7 @@ def test_an_idle_worker_of_anyio_does_not_hold_time() -> None:
     assert real_time.monotonic() - begun < 0.25
 
 
-def test_a_socket_that_answers_is_faster_than_a_timeout() -> None:
+def test_a_socket_that_responds_is_faster_than_a_timeout() -> None:
     near, far = socket.socketpair()
     far.setblocking(False)
 
@@ -238,7 +239,7 @@ def test_a_wait_for_what_never_comes_is_stopped_and_named() -> None:
         await asyncio.sleep(1)
         await ship()
 
-    with pytest.raises(SagaStopped, match="waits forever") as stop:
+    with raises_message(SagaStopped, "test_virtual_loop.py:") as stop:
         run(main())
     assert here in stop.value.why
 
@@ -272,7 +273,7 @@ def test_on_stop_hears_of_it_before_finally_blocks_run() -> None:
     assert order == ["SagaStopped", "finally"]
 
 
-def test_a_thread_that_will_wake_the_loop_is_no_deadlock() -> None:
+def test_a_thread_that_will_wake_the_loop_is_not_a_deadlock() -> None:
     async def main() -> str:
         loop = asyncio.get_running_loop()
         answer = loop.create_future()
@@ -300,7 +301,7 @@ def test_a_worker_pool_of_the_users_without_work_does_not_hide_a_deadlock() -> N
     def refuse() -> None:
         raise RuntimeError
 
-    with pytest.raises(SagaStopped, match="waits forever"):
+    with raises_message(SagaStopped, "test_virtual_loop.py:"):
         run(main())
 
 
@@ -348,7 +349,7 @@ def test_a_task_that_refuses_to_end_is_stuck() -> None:
         await asyncio.sleep(0)
 
     report = LoopReport()
-    with pytest.raises(SagaStopped, match="virtual time"):
+    with raises_message(SagaStopped, "test_virtual_loop.py:"):
         run(main(), report=report)
     assert report.stuck == [LeftTask("stubborn", here)]
 
@@ -372,7 +373,7 @@ def test_left_over_async_generators_are_closed() -> None:
     assert closed == [True]
 
 
-def test_what_main_raises_comes_out() -> None:
+def test_an_exception_of_main_propagates() -> None:
     async def main() -> None:
         raise KeyError("cr_1")
 
@@ -396,7 +397,7 @@ def test_a_stop_in_a_callback_ends_the_run() -> None:
         asyncio.get_running_loop().call_soon(callback)
         await asyncio.Event().wait()
 
-    with pytest.raises(SagaStopped, match="more than 500 calls"):
+    with raises_message(SagaStopped, "500"):
         run(main())
 
 
@@ -434,7 +435,7 @@ def test_it_runs_in_any_thread() -> None:
 
 def test_a_running_loop_is_refused_with_advice() -> None:
     async def outer() -> None:
-        with pytest.raises(UsageError, match="inside a running event loop"):
+        with raises_message(UsageError, "@explore"):
             run(asyncio.sleep(0))
 
     asyncio.run(outer())

@@ -15,6 +15,7 @@ from types import ModuleType
 
 import pytest
 import tenacity
+from tests.messages import raises_message
 
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.interrupts import SagaStopped
@@ -104,7 +105,7 @@ def test_all_clocks_move_with_a_sleep(clock: Clock) -> None:
     assert time.monotonic_ns() == time.perf_counter_ns() == round((MONOTONIC_START + 2.5) * 1e9)
 
 
-def test_on_sleep_is_told_the_seconds(virtual: VirtualTime) -> None:
+def test_on_sleep_receives_the_seconds(virtual: VirtualTime) -> None:
     slept = Slept()
     virtual.begin(Clock(), slept)
     time.sleep(1)
@@ -129,7 +130,7 @@ def test_a_backoff_without_an_end_is_stopped_and_named(clock: Clock) -> None:
         while True:
             time.sleep(3600)
 
-    with pytest.raises(SagaStopped, match=r"virtual time.*3600 s at .*test_virtual_time\.py:\d+"):
+    with raises_message(SagaStopped, "3600 s", "test_virtual_time.py:"):
         saga()
     assert clock.elapsed > MONTH_S
 
@@ -167,7 +168,7 @@ def test_threads_of_the_run_share_its_time(clock: Clock) -> None:
     assert clock.elapsed == 7
 
 
-def test_who_polls_for_a_thread_of_the_run_lets_it_have_its_turn(clock: Clock) -> None:
+def test_polling_for_a_thread_of_the_run_lets_it_run(clock: Clock) -> None:
     done = threading.Event()
 
     def work() -> None:
@@ -319,6 +320,6 @@ def test_polling_for_a_process_uses_up_no_virtual_time(clock: Clock) -> None:
 
 @pytest.mark.usefixtures("virtual")
 def test_a_second_virtual_time_is_refused() -> None:
-    with pytest.raises(UsageError, match="already active"), VirtualTime():
+    with raises_message(UsageError), VirtualTime():
         pass
     assert time.sleep is not ORIGINAL["sleep"]

@@ -15,6 +15,7 @@ import cryptography.fernet
 import pydantic
 import pytest
 import time_machine
+from tests.messages import raises_message
 
 from sagaproof._run.crash.real_crash import ModuleState
 from sagaproof._sandbox import real_time
@@ -97,6 +98,6 @@ def test_a_private_name_that_time_machine_has_moved_is_reported(
         delattr(traveller, name)
 
     monkeypatch.setattr(time_machine.Traveller, "__init__", init)
-    with pytest.raises(InternalError, match=f"time_machine is not supported.*{name}"), VirtualTime():
+    with raises_message(InternalError, "time_machine", name), VirtualTime():
         pass
     assert not time_machine.escape_hatch.is_travelling()

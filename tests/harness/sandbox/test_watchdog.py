@@ -18,6 +18,7 @@ from types import FrameType
 from typing import NoReturn
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox import watchdog as watchdog_module
@@ -90,7 +91,7 @@ def take(seconds: float = 0.15) -> None:
 
 def test_a_busy_loop_is_stopped_and_named(watchdog: Watchdog) -> None:
     stop = guarded(spin, watchdog)
-    assert stop.why.startswith("hung for 0.08 s of real time at ")
+    assert_message(stop.why, "0.08 s")
     assert f"{__file__}:" in stop.why
     assert watchdog.hung_at in stop.why
 
@@ -150,7 +151,7 @@ def test_a_campaign_in_another_thread_is_guarded_by_a_thread() -> None:
 
 
 @pytest.mark.usefixtures("others_alarm")
-def test_beside_the_alarm_of_somebody_else_a_busy_loop_is_still_stopped() -> None:
+def test_a_busy_loop_is_still_stopped_beside_a_foreign_alarm() -> None:
     with Watchdog(LIMIT_S) as watchdog:
         assert "hung for" in guarded(spin, watchdog).why
     assert 0 < signal.getitimer(signal.ITIMER_REAL)[0] <= LONG_S
@@ -169,7 +170,7 @@ def swallow_once() -> None:
         spin()
 
 
-def test_a_wait_that_swallows_every_stop_is_ended_all_the_same(watchdog: Watchdog) -> None:
+def test_a_wait_that_swallows_every_stop_is_ended_anyway(watchdog: Watchdog) -> None:
     swallowed = []
 
     def saga() -> None:
@@ -183,7 +184,7 @@ def test_a_wait_that_swallows_every_stop_is_ended_all_the_same(watchdog: Watchdo
     assert swallowed
 
 
-def test_a_bare_except_in_two_loops_is_no_way_out(watchdog: Watchdog) -> None:
+def test_a_bare_except_in_two_loops_does_not_prevent_the_stop(watchdog: Watchdog) -> None:
     def inner() -> None:
         while True:
             try:
@@ -201,7 +202,7 @@ def test_a_bare_except_in_two_loops_is_no_way_out(watchdog: Watchdog) -> None:
     guarded(saga, watchdog)
 
 
-def test_who_was_tracing_traces_again_after_it(watchdog: Watchdog) -> None:
+def test_an_earlier_trace_function_is_restored(watchdog: Watchdog) -> None:
     def trace(*_: object) -> None:
         return None
 
@@ -267,7 +268,7 @@ def test_a_stop_that_is_under_way_when_the_run_ends_is_gone_after_it(watchdog: W
     assert sent
 
 
-def test_whoever_begins_a_run_for_others_leaves_their_caller_alone(watchdog: Watchdog) -> None:
+def test_beginning_a_run_for_others_leaves_their_caller_alone(watchdog: Watchdog) -> None:
     def begin() -> None:
         watchdog.begin(above=1)
 
@@ -467,7 +468,7 @@ def test_a_look_at_a_run_imports_nothing_which_the_run_may_be_about_to_import() 
     assert done.stdout == "True set()\n"
 
 
-def test_two_looks_at_two_runs_are_no_wait() -> None:
+def test_two_observations_of_two_runs_are_not_a_wait() -> None:
     def saga() -> None:
         frame = inspect.currentframe()
         assert frame is not None
@@ -490,7 +491,7 @@ def test_signal_and_timer_are_put_back() -> None:
 
 
 @pytest.mark.usefixtures("others_alarm")
-def test_the_alarm_of_somebody_else_is_left_as_it_was() -> None:
+def test_a_foreign_alarm_is_left_unchanged() -> None:
     handler = signal.getsignal(signal.SIGALRM)
     with Watchdog(LIMIT_S):
         assert signal.getsignal(signal.SIGALRM) is handler

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.tool_dispatcher import FedDriver
@@ -74,14 +75,14 @@ def test_an_undo_that_no_run_made_is_named_and_makes_it_incomplete(explored: Cal
     assert campaign.status is Status.INCOMPLETE
 
 
-def test_an_undo_that_was_made_once_is_no_gap(explored: Callable[..., Campaign]) -> None:
+def test_an_undo_that_was_made_once_is_not_a_gap(explored: Callable[..., Campaign]) -> None:
     campaign = explored(releases)
 
     assert campaign.incomplete == []
     assert campaign.status is Status.CLEAN
 
 
-def test_without_faults_or_with_runs_skipped_nothing_is_said(explored: Callable[..., Campaign]) -> None:
+def test_without_faults_or_with_runs_skipped_nothing_is_reported(explored: Callable[..., Campaign]) -> None:
     assert explored(reserves_last, faults=0).incomplete == []
     assert GAP not in explored(reserves_last, runs_max=3).incomplete
 
@@ -107,7 +108,7 @@ def test_calls_of_systems_that_no_run_took_back_are_a_note(explored: Callable[..
         return "completed"
 
     (note,) = explored(buys, families=("outage",)).notes
-    assert note.startswith("no run compensated these operations: shop.buy (by ")
+    assert_message(note, "shop.buy")
     assert explored(buys_and_returns).notes == []
 
 
@@ -152,4 +153,4 @@ def test_the_undos_and_tools_of_a_runtime_are_known(shop: System, undone: bool) 
     gap = "undo-never-run: no run called give_back, the undo of buy. Add a step that can fail after it"
     assert campaign.incomplete == []  # the faults are narrowed
     assert (gap in campaign.notes) is not undone
-    assert "no script calls look" in campaign.notes
+    assert_any_message(campaign.notes, "look")

@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof._api.registry import scenarios
 from sagaproof._api.subjects import subject_of_scenario
@@ -217,7 +218,7 @@ def test_a_saga_that_waits_is_cancelled_as_well(subject: Callable[..., Subject])
     assert ("*", "cancel*") not in campaign.excluded
 
 
-def test_lies_are_told_only_if_asked_for(subject: Callable[..., Subject]) -> None:
+def test_the_lie_family_is_injected_only_on_request(subject: Callable[..., Subject]) -> None:
     lies = {"other-ref", "other-amount", "rounded"}
     _, plans = watched(subject(buys_and_sends, ()), Settings(faults=1, reduce=False))
     assert not {plan[0].fault for plan in plans if plan} & lies
@@ -261,12 +262,12 @@ def test_an_exclusion_leaves_out_its_cells_and_is_named(subject: Callable[..., S
     faults = {(i.point.operation, i.fault) for plan in plans for i in plan}
     assert ("shop.send", "503") not in faults
     assert {("shop.send", "422"), ("shop.buy", "503")} <= faults
-    assert campaign.excluded == {
-        ("shop.send", "503"): "there is a queue in between",
-        ("shop.send", "503/all"): "there is a queue in between",
-        ("*", "crash-*"): "no recovery function is given: pass recover=",
-        ("*", "cancel*"): "a synchronous saga cannot be cancelled",
-    }
+    reasons = dict(campaign.excluded)
+    assert_message(reasons.pop(("*", "crash-*")), "recover=")
+    assert_message(reasons.pop(("*", "cancel*")), "synchronous")
+    assert reasons == dict.fromkeys(
+        [("shop.send", "503"), ("shop.send", "503/all")], "there is a queue in between"
+    )
 
 
 # Reduced ----------------------------------------------------------------------------------------------------
@@ -322,7 +323,7 @@ def test_the_audit_finds_a_wrong_reduction_and_what_it_left_out_is_run(
     audited = explore(subject(forgets_after_a_timeout), Settings(audit=1.0, families=families))
     level = audited.levels[2]
     assert level.mismatched > 0
-    assert any("'bank.hold.1=timeout' was wrongly pruned" in note for note in audited.notes)
+    assert_any_message(audited.notes, "'bank.hold.1=timeout'")
     full = explore(subject(forgets_after_a_timeout), Settings(reduce=False, families=families))
     assert keys(audited) == keys(full)
     blind = explore(subject(forgets_after_a_timeout), Settings(audit=0.0, families=families))
@@ -330,7 +331,7 @@ def test_the_audit_finds_a_wrong_reduction_and_what_it_left_out_is_run(
     assert level.reachable == full.levels[2].reachable
 
 
-def test_what_is_run_after_the_audit_is_explored_further(subject: Callable[..., Subject]) -> None:
+def test_plans_run_after_the_audit_are_explored_further(subject: Callable[..., Subject]) -> None:
     settings = Settings(faults=3, audit=1.0, families=("silence",), statuses="all")
     campaign, plans = watched(subject(forgets_after_a_timeout, ()), settings)
     full, everything = watched(
@@ -391,7 +392,7 @@ def test_a_budget_of_runs_is_kept_and_what_it_cut_off_is_counted(subject: Callab
     assert (one.complete, one.reachable) == (True, full.levels[1].reachable)
     assert (two.complete, two.bound, two.reachable) == (False, "lower", full.levels[2].reachable)
     assert campaign.status is Status.INCOMPLETE
-    assert f"{two.skipped} plans were skipped: the budget was used up" in campaign.incomplete
+    assert_any_message(campaign.incomplete, two.skipped)
 
 
 def test_a_budget_that_ends_early_leaves_no_size_complete(subject: Callable[..., Subject]) -> None:
@@ -529,7 +530,7 @@ def test_an_error_leaves_nothing_complete_that_it_cut_off(subject: Callable[...,
     assert campaign.levels[1].skipped > 0
 
 
-def test_progress_is_told_now_and_then(subject: Callable[..., Subject]) -> None:
+def test_progress_is_reported_periodically(subject: Callable[..., Subject]) -> None:
     told: list[Progress] = []
     explore(subject(tries_again, ()), FEW, on_progress=told.append)
     assert [progress.runs % 50 for progress in told] == [0] * len(told)
@@ -542,7 +543,7 @@ def test_progress_is_told_now_and_then(subject: Callable[..., Subject]) -> None:
 # Trusted ----------------------------------------------------------------------------------------------------
 
 
-def test_a_saga_that_is_not_deterministic_is_told_at_which_event(subject: Callable[..., Subject]) -> None:
+def test_nondeterminism_is_reported_with_the_first_differing_event(subject: Callable[..., Subject]) -> None:
     numbers = itertools.count(1)
 
     def counts(world: Any) -> None:
@@ -551,10 +552,10 @@ def test_a_saga_that_is_not_deterministic_is_told_at_which_event(subject: Callab
 
     campaign = explore(subject(counts, ()), Settings())
     (error,) = campaign.errors
-    assert error.startswith("not-deterministic: two runs without a fault differ at event 3: Called(")
+    assert_message(error, "not-deterministic", "event 3", "Called(", varying=r"Called\(.*\)")
     assert "'order': '1'" in error
     assert "'order': '2'" in error
-    assert "Inject clock, ids and randomness" in error
+    assert all(cause in error for cause in ("clock", "ids", "randomness"))
     assert campaign.status is Status.ERROR
 
 
@@ -568,7 +569,7 @@ def test_a_run_that_goes_on_longer_than_the_first_is_not_deterministic(
             world.direct.shop.send(order=str(i))
 
     campaign = explore(subject(grows, ()), Settings())
-    assert "two runs without a fault differ" in campaign.errors[0]
+    assert_message(campaign.errors[0], "not-deterministic", varying=r"Ended\(.*\)")
 
 
 def test_a_point_that_is_gone_is_an_error_and_the_findings_are_kept(subject: Callable[..., Subject]) -> None:
@@ -590,7 +591,7 @@ def test_a_point_that_is_gone_is_an_error_and_the_findings_are_kept(subject: Cal
 def test_a_saga_without_calls_is_incomplete_and_never_clean(subject: Callable[..., Subject]) -> None:
     campaign = explore(subject(lambda _: None), Settings())
     assert campaign.status is Status.INCOMPLETE
-    assert "made no call that was intercepted" in campaign.incomplete[0]
+    assert_message(campaign.incomplete[0], "world.tool")
     assert campaign.runs == 1
 
 
@@ -635,7 +636,7 @@ def test_a_check_that_raises_is_an_error_and_the_findings_are_kept(
     word = "ZeroDivisionError" if in_applies else "LookupError"
     assert all(word in error for error in campaign.errors)
     for slug in ("one", "other"):
-        assert any(error.startswith(f"check {slug} raised an error") for error in campaign.errors)
+        assert_any_message(campaign.errors, f"check {slug}")
     assert [finding.check for finding in campaign.findings] == ["sends-nothing"]
 
 
@@ -658,7 +659,7 @@ def test_a_check_that_applies_and_was_never_reached_makes_it_incomplete(
     judges = (Idle("idle", applying=True), Idle("elsewhere", applying=False))
     campaign = explore(subject(buys_and_sends, judges), Settings())
     (text,) = campaign.incomplete
-    assert text.startswith("check idle applies and was never reached. Add a case")
+    assert_message(text, 'skip_checks={"idle"')
     assert (campaign.checks["idle"].applies, campaign.checks["elsewhere"].applies) == (True, False)
 
 
@@ -697,7 +698,7 @@ def test_of_many_plans_that_show_the_same_the_simplest_is_kept(subject: Callable
     assert (finding.says, len(finding.calls)) == ("an order was cancelled", 1)
 
 
-def test_the_twin_of_a_finding_comes_with_the_history_of_a_run_that_passed(
+def test_the_nearest_passing_plan_of_a_finding_comes_with_its_history(
     subject: Callable[..., Subject],
 ) -> None:
     campaign = explore(subject(buys_and_sends, (CancelsNothing(),)), FEW)
@@ -726,7 +727,7 @@ class CancelSucceeds:
 
 
 @pytest.mark.parametrize(("without", "twin_of_outage"), [(HELD, ""), (NOT_REACHED, "shop.send.1=503")])
-def test_a_twin_is_as_near_as_a_passing_plan_can_be(
+def test_the_nearest_passing_plan_is_as_near_as_possible(
     subject: Callable[..., Subject], without: Verdict, twin_of_outage: str
 ) -> None:
     campaign = explore(subject(buys_and_sends, (CancelSucceeds(without),)), FEW)
@@ -736,7 +737,7 @@ def test_a_twin_is_as_near_as_a_passing_plan_can_be(
     ]
 
 
-def test_a_finding_is_told_apart_by_check_place_and_claim(subject: Callable[..., Subject]) -> None:
+def test_a_finding_is_distinguished_by_check_place_and_claim(subject: Callable[..., Subject]) -> None:
     campaign = explore(subject(tries_again), FEW)
     assert len({finding.key for finding in campaign.findings}) == len(campaign.findings)
     sizes = [len(finding.plan) for finding in campaign.findings]
@@ -784,6 +785,4 @@ def test_every_finding_comes_again_when_its_plan_is_replayed(subject: Callable[.
 def test_a_replayed_plan_that_meets_nothing_is_an_error(subject: Callable[..., Subject]) -> None:
     campaign = replay(subject(buys_and_sends), FEW, Plan.parse("shop.send.7=503"), OPAQUE)
     assert campaign.status is Status.ERROR
-    assert campaign.errors[0].startswith(
-        "not-injected: shop.send.7=503 was planned, but the run never reached that point"
-    )
+    assert_message(campaign.errors[0], "not-injected", "shop.send.7=503")

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 import httpx
-import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof._checks.catalogue import checks
 from sagaproof._drivers.callable import CallableDriver
@@ -31,7 +31,7 @@ def notes_of(body: Callable[[Any], Any]) -> list[str]:
     return explore(subject, Settings(faults=1)).notes
 
 
-def test_a_saga_that_fails_without_a_fault_is_told_which_call_was_refused() -> None:
+def test_a_failure_without_a_fault_names_the_refused_call() -> None:
     def body(world: Any) -> str:
         try:
             world.direct.crm.set_ticket_status(ticket_id="9104", status="solved")
@@ -40,10 +40,7 @@ def test_a_saga_that_fails_without_a_fault_is_told_which_call_was_refused() -> N
         return "completed"
 
     (note,) = [note for note in notes_of(body) if "without any fault" in note]
-    assert note.startswith(
-        "without any fault the saga ended as refused: crm.set_ticket_status.1 received 404"
-    )
-    assert note.endswith("Check the set-up of the test")
+    assert_message(note, "refused", "crm.set_ticket_status.1", "404")
 
 
 def test_a_run_that_was_stopped_is_not_called_a_difference_of_the_saga() -> None:
@@ -53,7 +50,7 @@ def test_a_run_that_was_stopped_is_not_called_a_difference_of_the_saga() -> None
     ended = run(Ending("returned", Claim.COMPLETED))
     hung = run(Ending("hung", None, where="hung for 10 s of real time at shop.py:3"))
 
-    with pytest.raises(NotDeterministic, match="runs was stopped: hung for 10 s of real time at shop"):
+    with raises_message(NotDeterministic, "10 s", "shop.py:3"):
         require_deterministic(hung, ended)
     require_deterministic(hung, hung)
 
@@ -63,7 +60,8 @@ def test_a_saga_that_completes_gets_no_such_note() -> None:
         world.crm.add_ticket("9104")
         world.direct.crm.set_ticket_status(ticket_id="9104", status="solved")
 
-    assert not [note for note in notes_of(body) if "without any fault" in note]
+    # That note names the outcome.
+    assert not [note for note in notes_of(body) if "completed" in note]
 
 
 def test_steps_that_overlap_have_no_order_that_a_campaign_could_miss() -> None:
@@ -110,7 +108,7 @@ def test_a_body_that_raises_without_any_fault_is_incomplete_and_says_what_and_wh
         world.crm.add_tikcet("9104")
 
     (first,) = [text for text in incomplete_of(after_a_call) if "without any fault" in text]
-    assert first.startswith("without any fault the test raised KeyError: 'nokey' (")
+    assert_message(first, "KeyError", "'nokey'")
     assert "test_fault_free.py:" in first
     (second,) = incomplete_of(before_any)
     assert "add_tikcet" in second
@@ -148,11 +146,18 @@ def test_an_answer_that_lacks_what_the_script_needs_makes_the_agent_give_up_unde
     assert campaign.levels[1].complete
 
 
-def test_a_test_that_is_refused_and_raises_is_told_the_words_of_the_refusal() -> None:
+def test_an_error_after_a_refusal_quotes_the_refusal() -> None:
     def body(_world: Any) -> None:
         httpx.get("https://crm.test/tickets/9104").raise_for_status()
 
     first = incomplete_of(body)[0]
-    assert first.startswith("without any fault the test raised HTTPStatusError: Client error '404 Not Found'")
-    assert ", after crm.get_ticket.1 received 404, crm has no ticket '9104'. Fix that first" in first
+    assert_message(
+        first,
+        "HTTPStatusError",
+        "'404 Not Found'",
+        "crm.get_ticket.1",
+        "404",
+        "'9104'",
+        varying=r"Client error .* url",
+    )
     assert "\n" not in first

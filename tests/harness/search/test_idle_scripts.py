@@ -3,6 +3,8 @@
 import sqlite3
 from contextlib import closing
 
+from tests.messages import assert_any_message, assert_message
+
 from sagaproof import Script, ToolCall, database, explore
 from sagaproof._api.campaigns import campaign_of_call
 from sagaproof._api.explored_test import exploration_of
@@ -46,21 +48,21 @@ def campaign_of(*turns_of_scripts):
 def test_giving_up_before_the_first_write_is_not_a_gap():
     campaign = campaign_of((THINK, READ, BOOK), (THINK,))
     assert not campaign.incomplete
-    assert not any("reads the database" in note for note in campaign.notes)
+    assert campaign.notes == []
 
 
 def test_a_script_that_only_reads_is_a_note_beside_one_that_writes():
     campaign = campaign_of((READ,), (BOOK,))
     assert not campaign.incomplete
-    assert any(note.startswith("script 'read' reads the database") for note in campaign.notes)
+    assert_any_message(campaign.notes, "'read'")
 
 
 def test_reads_alone_test_nothing_and_no_mock_is_blamed():
     (text,) = campaign_of((READ,)).incomplete
-    assert text.startswith("script 'read' reads the database but commits no change")
+    assert_message(text, "'read'")
     assert "mock" not in text
 
 
 def test_a_script_that_reaches_nothing_is_incomplete_beside_one_that_writes():
     (text,) = campaign_of((THINK,), (BOOK,)).incomplete
-    assert text.startswith("script 'think' made no call that was intercepted")
+    assert_message(text, "'think'")

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof import HELD, NOT_REACHED, CampaignCheck, Facts, History, RunCheck, Verdict, violated
 from sagaproof import explore as explored
@@ -89,7 +90,7 @@ def test_each_run_is_observed_once_and_in_order(subject: Callable[..., Subject])
     assert fold.plans[0] == EMPTY
 
 
-def test_every_campaign_begins_anew(subject: Callable[..., Subject]) -> None:
+def test_every_campaign_starts_with_fresh_state(subject: Callable[..., Subject]) -> None:
     check = SameAttempts()
     explore(subject(check), FEW)
     explore(subject(check), FEW)
@@ -98,7 +99,7 @@ def test_every_campaign_begins_anew(subject: Callable[..., Subject]) -> None:
     assert first.plans == second.plans
 
 
-def test_what_it_finds_is_a_finding_with_two_runs_and_counted_once(subject: Callable[..., Subject]) -> None:
+def test_a_violation_is_a_finding_with_two_runs_and_counted_once(subject: Callable[..., Subject]) -> None:
     campaign = explore(subject(SameAttempts()), FEW)
 
     (finding,) = campaign.findings
@@ -127,7 +128,9 @@ def test_where_it_holds_it_is_counted_once(subject: Callable[..., Subject]) -> N
     assert campaign.status is Status.CLEAN
 
 
-def test_one_that_applies_and_came_to_nothing_makes_it_incomplete(subject: Callable[..., Subject]) -> None:
+def test_an_applicable_check_that_is_never_reached_makes_the_campaign_incomplete(
+    subject: Callable[..., Subject],
+) -> None:
     class Idle(SameAttempts):
         def begin(self) -> Any:
             return Nothing()
@@ -137,7 +140,7 @@ def test_one_that_applies_and_came_to_nothing_makes_it_incomplete(subject: Calla
             return NOT_REACHED
 
     (text,) = explore(subject(Idle()), Settings()).incomplete
-    assert text.startswith("check same-attempts applies and was never reached. Add a case")
+    assert_message(text, 'skip_checks={"same-attempts"')
     assert explore(subject(Idle()), FEW).incomplete == []
 
 
@@ -146,7 +149,8 @@ def test_a_replay_leaves_it_out_and_says_so(subject: Callable[..., Subject]) -> 
     campaign = replay(subject(SameAttempts()), FEW, finding.plan, finding.script)
 
     assert campaign.findings == []
-    assert campaign.notes == ["a replay skips the checks that compare runs: same-attempts"]
+    [note] = campaign.notes
+    assert_message(note, "same-attempts")
     assert replay(subject(), FEW, finding.plan, finding.script).notes == []
 
 
@@ -171,7 +175,7 @@ class Both(SameAttempts):
         return HELD if history.calls else NOT_REACHED
 
 
-def test_one_that_is_both_is_judged_for_each_run_and_once_more(subject: Callable[..., Subject]) -> None:
+def test_a_check_of_both_kinds_is_judged_for_each_run_and_once_more(subject: Callable[..., Subject]) -> None:
     campaign = explore(subject(Both()), FEW)
 
     count = campaign.checks["same-attempts"]
@@ -211,24 +215,24 @@ class Breaking(Seen):
 
 
 @pytest.mark.parametrize(
-    ("where", "says"),
+    ("where", "named"),
     [
-        ("begin", "raised an error in begin(): LookupError: no start"),
-        ("observe", "raised an error on plan 'shop.buy.1=503': LookupError: no way"),
-        ("conclude", "raised an error at the end: LookupError: no end"),
-        ("no run", "raised an error at the end: it names a run that was not made: LookupError"),
-        ("other run", "raised an error at the end: it names a run that was not made: KeyError"),
+        ("begin", ["begin()", "LookupError: no start"]),
+        ("observe", ["'shop.buy.1=503'", "LookupError: no way"]),
+        ("conclude", ["LookupError: no end"]),
+        ("no run", ["LookupError"]),
+        ("other run", ["KeyError"]),
     ],
 )
-def test_one_that_breaks_is_an_error_and_the_findings_are_kept(
-    subject: Callable[..., Subject], where: str, says: str
+def test_a_check_that_raises_is_an_error_and_the_findings_are_kept(
+    subject: Callable[..., Subject], where: str, named: list[str]
 ) -> None:
     other = SameAttempts()
     other.slug = "other"
     campaign = explore(subject(Breaks(where), other), FEW)
 
     (error,) = campaign.errors
-    assert error.startswith(f"check same-attempts {says}")
+    assert_message(error, "same-attempts", *named)
     assert [finding.check for finding in campaign.findings] == ["other"]
     assert campaign.status is Status.ERROR
 
@@ -237,7 +241,7 @@ def test_one_that_breaks_is_an_error_and_the_findings_are_kept(
 
 
 @pytest.mark.parametrize("check", [SameAttempts(), Both()])
-def test_what_is_put_around_one_of_the_user_is_of_the_same_kind(check: Check) -> None:
+def test_a_guarded_user_check_keeps_its_kind(check: Check) -> None:
     wrapped = guard_user_check(check)
 
     assert isinstance(wrapped, CampaignCheck)
@@ -257,7 +261,7 @@ def test_explore_takes_one(shop: System) -> None:
     assert "same-attempts" in {finding.check for finding in campaign.findings}
 
 
-def test_a_fold_may_be_the_check_itself_if_it_begins_anew(subject: Callable[..., Subject]) -> None:
+def test_a_fold_may_be_the_check_itself_if_it_resets(subject: Callable[..., Subject]) -> None:
     class Small(SameAttempts):
         def begin(self) -> Any:
             self.runs = 0

@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof._api.registry import planted, scenario
 from sagaproof._api.subjects import subject_of_scenario
@@ -102,7 +103,7 @@ def test_a_mismatch_turns_the_no_effect_rule_off(explored: Explored) -> None:
     families = ("slow", "outage")
     audited = explored(lambda world: slow_matters(world, world.clock.now), families=families, audit=1.0)
     assert audited.levels[2].mismatched > 0
-    assert any("'shop.buy.1=slow' was wrongly pruned as equivalent to ''" in note for note in audited.notes)
+    assert_any_message(audited.notes, "'shop.buy.1=slow'", "''")
     assert "R4" not in audited.levels[2].pruned_by
 
 
@@ -161,7 +162,7 @@ def insists(world: Any) -> str:
 @pytest.mark.parametrize(
     ("saga", "families"), [(comes_again, ("outage", "silence")), (insists, ("outage", "keys", "poor answer"))]
 )
-def test_faults_that_end_by_the_clock_or_with_a_key_tell_others_apart(
+def test_faults_that_end_by_the_clock_or_with_a_key_distinguish_others(
     explored: Explored, saga: Callable[[Any], object], families: tuple[str, ...]
 ) -> None:
     quick = Exclusion("shop.*", "timeout", "only the bank takes its time")
@@ -180,7 +181,7 @@ def begins_anew(world: Any) -> str:
     return "refused"
 
 
-def test_how_long_a_fault_lasts_matters_where_a_saga_begins_anew(explored: Explored) -> None:
+def test_how_long_a_fault_lasts_matters_where_a_saga_restarts(explored: Explored) -> None:
     families, durations = ("poor answer", "rejection"), ("once", "all")
     campaign = explored(begins_anew, families=families, durations=durations, audit=1.0)
     assert campaign.levels[2].mismatched == 0
@@ -237,7 +238,7 @@ def test_faults_that_checks_distinguish_are_not_merged(bug: str, faults: set[str
     others = tuple(Exclusion("*", name, "not meant") for name in FAULTS.keys() - faults)
     campaign = explore(subject_of_scenario(story), Settings(exclude=others, audit=1.0))
     assert campaign.levels[2].run > 0
-    assert [note for note in campaign.notes if "was wrongly pruned" in note] == []
+    assert [note for note in campaign.notes if any(rule in note for rule in RULES)] == []
 
 
 def asks_twice_without_cups(world: Any) -> str:
@@ -265,7 +266,7 @@ def test_the_duration_of_a_fault_matters_if_an_earlier_fault_causes_a_retry(
     assert campaign.levels[2].complete
 
 
-def test_httpx_timing_its_requests_is_no_sign_of_a_deadline():
+def test_httpx_timing_its_requests_is_not_a_sign_of_a_deadline():
     story = scenario("credit-rederive")
     with runner_of(subject_of_scenario(story), story.settings) as runner:
         assert not runner.run(OPAQUE, Plan()).timed
@@ -297,10 +298,7 @@ def test_one_mismatch_turns_the_rule_off_in_every_script(shop):
     assert (level.mismatched, set(level.pruned_by)) == (1, {"R4"})
     assert level.reachable == explore(subject, replace(settings, reduce=False)).levels[2].reachable
     (note,) = [note for note in audited.notes if "wrongly pruned" in note]
-    assert note.endswith(
-        "'shop.buy.1=502' was wrongly pruned as equivalent to 'shop.buy.1=503', so R1 is disabled "
-        "for this campaign"
-    )
+    assert_message(note, "'shop.buy.1=502'", "'shop.buy.1=503'", "R1")
 
 
 def mismatches_with_three_faults(world):
@@ -337,7 +335,7 @@ def test_the_plans_of_scripts_that_differ_only_after_a_crash_are_counted_exactly
     assert [row.reachable for row in rows(pruned)[:4]] == [row.reachable for row in rows(unpruned)[:4]]
 
 
-def test_an_answer_that_is_torn_off_does_not_make_httpx_look_at_the_clock() -> None:
+def test_a_response_that_is_truncated_does_not_make_httpx_look_at_the_clock() -> None:
     story = scenario("credit-rederive")
     with runner_of(subject_of_scenario(story), story.settings) as runner:
         assert not runner.run(OPAQUE, Plan.parse("mail.send.1=torn")).dated
@@ -353,7 +351,7 @@ def never_gives_up(world: Any) -> None:
             world.direct.shop.buy(item="tea")
 
 
-def test_a_run_without_an_end_is_extended_in_its_first_rounds_and_that_is_said(explored: Explored) -> None:
+def test_an_endless_run_is_extended_in_its_first_rounds_and_that_is_reported(explored: Explored) -> None:
     campaign = explored(never_gives_up, families=("rejection",), durations=("once",))
     assert campaign.levels[2].reachable == 5 + 3
     assert ("*", "faults after round 3 of an endless loop") in campaign.excluded

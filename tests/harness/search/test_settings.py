@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof._cli.main import main
 from sagaproof._model.plan import EMPTY, Plan
@@ -33,17 +35,14 @@ def test_it_reads_its_own_text() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "3", "0/3", "4/3", "3/0", "a/b", "1/2/3"])
-def test_what_is_no_shard_is_refused(text: str) -> None:
-    with pytest.raises(UsageError, match="is not a valid shard"):
+def test_an_invalid_shard_is_refused(text: str) -> None:
+    with raises_message(UsageError, "NUMBER/TOTAL"):
         Shard.parse(text)
 
 
 def test_code_coverage_is_not_measured_in_a_share() -> None:
-    with pytest.raises(UsageError, match="not measured in shards"):
+    with raises_message(UsageError, "--saga-coverage"):
         Settings(coverage=True, shard=Shard(1, 2))
-
-
-NOT_KNOWN = "'http://x' names an unknown executor"
 
 
 @pytest.mark.parametrize("address", ["127.0.0.1:8786", "scheduler.internal:1", "[::1]:8786"])
@@ -53,31 +52,30 @@ def test_a_scheduler_of_dask_is_read(address: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("url", "said"),
+    "url",
     [
-        ("http://x", NOT_KNOWN),
-        ("ray://x:1", "'ray://x:1' names an unknown executor"),
-        ("processes", "'processes' is not an executor"),
-        ("x:8786", "'x:8786' is not an executor"),
-        ("dask://", "'dask://' does not name a Dask scheduler"),
-        ("dask://x", "'dask://x' does not name a Dask scheduler"),
-        ("dask://:8786", "'dask://:8786' does not name a Dask scheduler"),
-        ("dask://x:port", "'dask://x:port' does not name a Dask scheduler"),
-        ("dask://x:99999", "'dask://x:99999' does not name a Dask scheduler"),
-        ("dask://x:1/queue", "'dask://x:1/queue' does not name a Dask scheduler"),
+        "http://x",
+        "ray://x:1",
+        "processes",
+        "x:8786",
+        "dask://",
+        "dask://x",
+        "dask://:8786",
+        "dask://x:port",
+        "dask://x:99999",
+        "dask://x:1/queue",
     ],
 )
-def test_settings_refuse_any_other_and_say_what_to_write(url: str, said: str) -> None:
+def test_settings_refuse_any_other_and_say_what_to_write(url: str) -> None:
     with pytest.raises(UsageError) as refused:
         Settings(executor=url)
-    assert str(refused.value).startswith(said)
-    assert "Write dask://HOST:PORT." in str(refused.value)
+    assert_message(str(refused.value), repr(url), "dask://HOST:PORT")
 
 
 def test_pytest_refuses_it_before_it_collects(pytester: pytest.Pytester) -> None:
     pytester.makepyfile("raise SystemError('collected')")
     result = pytester.runpytest_inprocess("--saga-executor=http://x")
-    result.stderr.fnmatch_lines([f"*{NOT_KNOWN}*"])
+    result.stderr.fnmatch_lines(["*'http://x'*dask://HOST:PORT*"])
     assert "SystemError" not in result.stdout.str()
     assert result.ret == pytest.ExitCode.USAGE_ERROR
 
@@ -85,4 +83,4 @@ def test_pytest_refuses_it_before_it_collects(pytester: pytest.Pytester) -> None
 def test_the_command_refuses_it(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["run", "order-undo-once", "--executor=http://x", "--json"]) == 3
     said = capsys.readouterr()
-    assert NOT_KNOWN in said.err + json.dumps(said.out)
+    assert re.search("'http://x'.*dask://HOST:PORT", said.err + json.dumps(said.out))

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 import pytest
+from tests.messages import assert_any_message, assert_message, raises_message
 
 from sagaproof import Facts, History
 from sagaproof import explore as explored
@@ -103,69 +104,63 @@ def test_without_being_required_it_is_not_missed() -> None:
 
 
 @pytest.mark.parametrize("required", [True, ("tries",)])
-def test_one_that_is_required_and_was_not_reached_makes_a_campaign_incomplete(required: Any) -> None:
+def test_a_required_property_that_was_not_reached_makes_a_campaign_incomplete(required: Any) -> None:
     found = campaign(tries(1, 2, 9), require_sometimes=required)
 
     assert (found.status, found.status.exit_code) == (Status.INCOMPLETE, 2)
     (said,) = found.incomplete
-    assert said.startswith(
-        "sometimes tries was never reached: 2 of 3 stages, 'tried 1 times' and 'tried 2 times' "
+    assert_message(
+        said, "tries", "2 of 3", "'tried 1 times'", "'tried 2 times'", "shop.buy.1=503", "'tried 9 times'"
     )
-    assert said.endswith(" under shop.buy.1=503, but no run reached 'tried 9 times'")
 
 
-def test_one_that_met_no_stage_says_so() -> None:
+def test_a_property_that_reached_no_stage_is_reported() -> None:
     found = campaign(tries(9), require_sometimes=True)
-    assert found.incomplete == [
-        "sometimes tries was never reached: 0 of 1 stages, no run reached 'tried 9 times'"
-    ]
+    [message] = found.incomplete
+    assert_message(message, "tries", "0 of 1", "'tried 9 times'")
 
 
 @pytest.mark.parametrize("required", [False, ("other",)])
-def test_what_is_not_required_is_not_missed(required: Any) -> None:
+def test_an_optional_property_is_not_a_gap(required: Any) -> None:
     other = Sometimes("other", (("anything", bool),))
     assert campaign(tries(9), other, require_sometimes=required).status is Status.CLEAN
 
 
-def test_what_does_not_apply_is_not_missed_but_noted_if_it_was_named() -> None:
+def test_an_inapplicable_property_is_not_a_gap_but_is_noted_if_named() -> None:
     one = tries(9, applies=lambda facts: "shop.sell" in facts.called)
     found = campaign(one, require_sometimes=("tries",))
 
     assert (found.status, found.sometimes["tries"].state) == (Status.CLEAN, "not applicable")
-    assert "sometimes tries is required, and was not reached: not applicable" in found.notes
+    assert_any_message(found.notes, "tries")
     assert not any("sometimes" in note for note in campaign(one, require_sometimes=True).notes)
 
 
-def test_what_takes_more_faults_is_not_missed() -> None:
+def test_a_property_that_needs_more_faults_is_not_a_gap() -> None:
     found = campaign(tries(9, needs=2), require_sometimes=True)
     assert (found.status, found.sometimes["tries"].state) == (Status.CLEAN, "too few faults")
 
 
-def test_what_was_reached_applies_whatever_it_says() -> None:
+def test_a_reached_property_always_applies() -> None:
     assert campaign(tries(1, applies=lambda _: False, needs=9)).sometimes["tries"].state == "reached"
 
 
-def test_one_that_breaks_is_told_once_and_takes_nothing_along() -> None:
+def test_a_property_that_raises_is_reported_once_and_affects_nothing_else() -> None:
     broken = Sometimes("broken", (("breaks", lambda history: history.nothing),))  # type: ignore[attr-defined]
     found = campaign(broken, tries(2))
 
-    assert found.errors == [
-        (
-            "sometimes broken raised an error under plan '': AttributeError: 'History' object has no "
-            "attribute 'nothing'"
-        )
-    ]
+    [error] = found.errors
+    assert_message(error, "broken", "AttributeError", "'nothing'")
     assert found.sometimes["tries"].state == "reached"
 
 
-def test_one_that_cannot_say_whether_it_applies_is_told() -> None:
+def test_an_error_in_applies_is_reported() -> None:
     found = campaign(tries(1, applies=lambda facts: facts.nothing))  # type: ignore[attr-defined]
     assert found.status is Status.ERROR
-    assert found.errors[0].startswith("sometimes tries raised an error in applies(): AttributeError")
+    assert_message(found.errors[0], "applies()", "AttributeError")
 
 
 def test_a_name_that_is_not_there_is_refused_with_the_nearest() -> None:
-    with pytest.raises(UsageError, match=r"'trees', which is not a sometimes property.*'tries'"):
+    with raises_message(UsageError, "'trees'", "'tries'"):
         campaign(tries(1), require_sometimes=("trees",))
 
 
@@ -178,21 +173,21 @@ def test_a_replay_counts_none_and_misses_none() -> None:
 
 
 @pytest.mark.parametrize(
-    ("slug", "stages", "says"),
+    ("slug", "stages", "named"),
     [
-        ("Two Credits", (("any", bool),), "'Two Credits' is not a valid name"),
-        ("two-credits", (), "has no stages"),
+        ("Two Credits", (("any", bool),), "'Two Credits'"),
+        ("two-credits", (), "two-credits"),
     ],
 )
-def test_one_that_cannot_be_named_or_reached_is_refused(slug: str, stages: Any, says: str) -> None:
-    with pytest.raises(UsageError, match=says):
+def test_a_property_with_an_invalid_name_or_no_stages_is_refused(slug: str, stages: Any, named: str) -> None:
+    with raises_message(UsageError, named):
         Sometimes(slug, stages)
 
 
 # In reports ---------------------------------------------------------------------------------------------
 
 
-def test_reports_tell_of_it_and_of_its_best_partial() -> None:
+def test_reports_show_a_property_and_its_best_partial_result() -> None:
     other = Sometimes("tried-again", (("tried twice", lambda history: attempts(history) > 1),))
     part = build_scenario(Outcome(campaign(tries(1, 2, 9), other)), stable=True)
     report = Report(scenarios=(part,))
@@ -244,18 +239,18 @@ def test_a_built_in_one_is_required_by_its_name() -> None:
 
 
 @pytest.mark.parametrize(
-    ("properties", "required", "says"),
+    ("properties", "required", "named"),
     [
-        (["tries"], None, "sometimes= contains 'tries', which is not a sometimes property"),
+        (["tries"], None, ["sometimes=", "'tries'"]),
         (
             [Sometimes("full-unwind", (("any", bool),))],
             None,
-            "there is already a sometimes property 'full-unwind'",
+            ["'full-unwind'"],
         ),
-        ([], "tries", "require_sometimes= must be a list, not the string 'tries'"),
-        ([], ["full-unwinds"], "'full-unwinds', which is not a sometimes property"),
+        ([], "tries", ["require_sometimes=", "'tries'"]),
+        ([], ["full-unwinds"], ["'full-unwinds'"]),
     ],
 )
-def test_what_is_no_property_is_refused(properties: Any, required: Any, says: str) -> None:
-    with pytest.raises((UsageError, CampaignFailed), match=says):
+def test_an_invalid_property_is_refused(properties: Any, required: Any, named: list[str]) -> None:
+    with raises_message((UsageError, CampaignFailed), *named):
         reach(properties, required)

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof._wire.arguments import InvalidRequest
 from sagaproof._wire.hosts import Hosts
@@ -94,7 +95,7 @@ def test_texts_of_path_and_query_become_what_is_declared() -> None:
 
 
 @pytest.mark.parametrize("text", ["3.0", "three", "\u0663", "9" * 5000])
-def test_a_text_that_is_no_integer_is_left_for_the_system_to_refuse(text: str) -> None:
+def test_a_text_that_is_not_an_integer_is_left_for_the_system_to_refuse(text: str) -> None:
     found = call(f"PUT /orders/7/lines/{text}")
     assert isinstance(found, Delivery)
     assert found.args["line"] == text
@@ -108,7 +109,7 @@ def test_a_form_is_read_like_a_query() -> None:
 
 
 @pytest.mark.parametrize("body", [b'{"order_id":', b"\xff", b'{"items": NaN}', b"[" * 100_000, b"[1]", b"3"])
-def test_a_body_that_is_no_json_object_is_a_400_of_the_service(body: bytes) -> None:
+def test_a_body_that_is_not_a_json_object_is_a_400_of_the_service(body: bytes) -> None:
     assert status(call("POST /orders", body)) == 400
 
 
@@ -153,7 +154,7 @@ def test_every_system_has_lookup_and_undo_by_key() -> None:
 
 
 @pytest.mark.parametrize("name", ["get_order", "set_line", "nothing"])
-def test_what_cannot_be_undone_has_no_undo_by_key(name: str) -> None:
+def test_an_operation_without_an_undo_has_no_undo_by_key(name: str) -> None:
     found = call(f"POST /operations/{name}/k/undo")
     assert status(found) == 404
     assert name in str(found)
@@ -176,7 +177,7 @@ def test_an_unreadable_route_is_an_error_of_the_system(route: str) -> None:
         def look(self) -> None:
             pass
 
-    with pytest.raises(UsageError, match=r"odd\.look is not valid"):
+    with raises_message(UsageError, "odd.look"):
         Routes(Odd())
 
 
@@ -195,7 +196,7 @@ def test_a_route_may_name_only_parameters_of_its_operation_and_each_once() -> No
         def look(self, *, order_id: str) -> None:
             pass
 
-    with pytest.raises(UsageError, match=r"not one of its parameters.*Did you mean 'order_id'"):
+    with raises_message(UsageError, "'order_id'"):
         Routes(Odd())
     with pytest.raises(UsageError, match="twice"):
         Routes(Twice())
@@ -213,7 +214,7 @@ def test_two_operations_cannot_share_a_route() -> None:
         def two(self, *, b: str) -> None:
             pass
 
-    with pytest.raises(UsageError, match="one route for two operations"):
+    with raises_message(UsageError, "GET /orders/{a}", "GET /orders/{b}"):
         Routes(Odd())
 
 
@@ -250,7 +251,7 @@ def test_the_longest_prefix_wins() -> None:
     assert reached(hosts, "acme.test", "/v2/orders/7") == ("other", "7")
 
 
-def test_ports_tell_systems_on_one_host_apart_and_others_are_not_ours() -> None:
+def test_ports_distinguish_systems_on_one_host_and_other_ports_are_not_served() -> None:
     hosts = Hosts(
         {"shop": Shop(), "other": Other()}, {"shop": ["localhost:8001"], "other": ["localhost:8002"]}
     )
@@ -261,12 +262,12 @@ def test_ports_tell_systems_on_one_host_apart_and_others_are_not_ours() -> None:
 
 @pytest.mark.parametrize("second", ["acme.test", "https://acme.test/", "ACME.test:443"])
 def test_two_systems_cannot_have_one_place(second: str) -> None:
-    with pytest.raises(HostClash, match="both 'shop' and 'other'"):
+    with raises_message(HostClash, "'shop'", "'other'"):
         Hosts({"shop": Shop(), "other": Other()}, {"shop": ["acme.test"], "other": [second]})
 
 
 def test_hosts_of_a_system_that_is_not_there_are_an_error() -> None:
-    with pytest.raises(UsageError, match="Did you mean 'shop'"):
+    with raises_message(UsageError, "'shop'"):
         Hosts({"shop": Shop()}, {"shpo": ["acme.test"]})
 
 
@@ -274,5 +275,5 @@ def test_hosts_of_a_system_that_is_not_there_are_an_error() -> None:
     "written", ["", "https://", "acme.test:port", "*.acme.test", "acme.test?x=1", "u@acme.test"]
 )
 def test_an_unreadable_host_is_an_error(written: str) -> None:
-    with pytest.raises(UsageError, match="is not valid"):
+    with raises_message(UsageError, "shop"):
         Hosts({"shop": Shop()}, {"shop": [written]})

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Optional
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import MEANWHILE, EffectClass
@@ -16,7 +17,7 @@ from sagaproof._world.table import Table
 from sagaproof.errors import UsageError
 
 
-def test_what_is_declared_is_what_the_system_says_of_itself() -> None:
+def test_a_system_describes_itself_as_declared() -> None:
     class Shop(System):
         name = "shop"
 
@@ -39,7 +40,7 @@ def test_what_is_declared_is_what_the_system_says_of_itself() -> None:
 
 
 @pytest.mark.parametrize(("cls", "writes"), [(1, False), (2, True), (3, True), (4, True), (5, True)])
-def test_keys_are_honoured_by_every_write_unless_said_otherwise(cls: int, *, writes: bool) -> None:
+def test_keys_are_honoured_by_every_write_unless_declared_otherwise(cls: int, *, writes: bool) -> None:
     class Shop(System):
         name = "shop"
 
@@ -57,7 +58,7 @@ def test_keys_are_honoured_by_every_write_unless_said_otherwise(cls: int, *, wri
 
 @pytest.mark.parametrize("cls", [0, 6])
 def test_there_are_five_effect_classes(cls: int) -> None:
-    with pytest.raises(ValueError, match=f"has cls={cls}"):
+    with raises_message(ValueError, f"cls={cls}"):
         operation(cls=cls)
 
 
@@ -104,17 +105,17 @@ def refund(self: object, *, order: str, amount: int) -> None: ...
 
 
 def test_an_undo_of_what_is_not_there_is_refused() -> None:
-    with pytest.raises(UsageError, match=r"shop.cancel undoes 'bye', which is not an operation"):
+    with raises_message(UsageError, "shop.cancel", "'bye'"):
         build("Shop", buy=operation(cls=3)(buy), cancel=operation(cls=3, undoes="bye", ref="order")(cancel))
 
 
 def test_an_undo_has_to_say_by_what_it_finds_the_effect() -> None:
-    with pytest.raises(UsageError, match=r"shop.cancel undoes buy but has no ref"):
+    with raises_message(UsageError, "shop.cancel", "ref="):
         build("Shop", buy=operation(cls=3)(buy), cancel=operation(cls=3, undoes="buy")(cancel))
 
 
 def test_an_undo_must_run_with_nothing_but_its_reference() -> None:
-    with pytest.raises(UsageError, match=r"shop.refund is an undo but cannot run without 'amount'"):
+    with raises_message(UsageError, "shop.refund", "'amount'"):
         build("Shop", buy=operation(cls=4)(buy), refund=operation(cls=4, undoes="buy", ref="order")(refund))
 
 
@@ -125,48 +126,45 @@ def sell(self: object, effect: object) -> None: ...
 
 
 @pytest.mark.parametrize(
-    ("bulk", "says"),
+    ("bulk", "named"),
     [
-        ("itmes", r"shop.buy has bulk='itmes', which is not one of its parameters. .*items"),
-        ("when", r"shop.buy has bulk='when', which is not a list"),
+        ("itmes", ["shop.buy", "bulk='itmes'", "'items'"]),
+        ("when", ["shop.buy", "bulk='when'"]),
     ],
 )
-def test_a_bulk_parameter_has_to_be_there_and_a_list(bulk: str, says: str) -> None:
-    with pytest.raises(UsageError, match=says):
+def test_a_bulk_parameter_has_to_be_there_and_a_list(bulk: str, named: list[str]) -> None:
+    with raises_message(UsageError, *named):
         build("Shop", buy=operation(cls=3, bulk=bulk)(buy_many))
 
 
 @pytest.mark.parametrize(
-    ("meanwhile", "says"),
+    ("meanwhile", "named"),
     [
         (
             {"consmued": "sell"},
-            (
-                r"shop.buy has meanwhile=\{'consmued': ...\}, which is not a known kind of "
-                r"change. .*consumed"
-            ),
+            (["shop.buy", "'consmued'", "'consumed'"]),
         ),
         (
             {"consumed": "slel"},
-            r"shop.buy has meanwhile=\{'consumed': 'slel'\}, which is not a method of Shop. .*sell",
+            ["shop.buy", "'slel'", "'sell'"],
         ),
-        ({"consumed": "buy"}, r"Shop.buy, which shop.buy has for 'consumed', does not take one argument"),
+        ({"consumed": "buy"}, ["Shop.buy", "shop.buy", "'consumed'"]),
     ],
 )
-def test_what_somebody_else_does_is_of_a_known_kind_and_a_method(
-    meanwhile: dict[str, str], says: str
+def test_a_concurrent_write_needs_a_known_kind_and_a_method(
+    meanwhile: dict[str, str], named: list[str]
 ) -> None:
-    with pytest.raises(UsageError, match=says):
+    with raises_message(UsageError, *named):
         build("Shop", buy=operation(cls=3, meanwhile=meanwhile)(buy), sell=sell)
 
 
 @pytest.mark.parametrize("more", [{"bulk": "items"}, {"meanwhile": {"consumed": "sell"}}])
 def test_nothing_of_a_read_is_done_in_part_or_used_up(more: dict[str, Any]) -> None:
-    with pytest.raises(UsageError, match=r"shop.look has .*, but is a read"):
+    with raises_message(UsageError, "shop.look"):
         build("Shop", look=operation(cls=1, **more)(buy_many), sell=sell)
 
 
-def test_what_is_declared_says_which_faults_fit() -> None:
+def test_the_declaration_decides_which_faults_apply() -> None:
     declare = operation(cls=4, bulk="items", amount="sum", meanwhile={"consumed": "sell", "bounced": "sell"})
     shop = build("Shop", buy=declare(buy_many), sell=sell)()
     assert shop.operations()["buy"].traits == {"bulk", "amount", "consumed", "bounced"}
@@ -177,7 +175,7 @@ def test_others_do_what_there_is_a_fault_for() -> None:
     assert kinds == set(MEANWHILE)
 
 
-def test_an_undo_may_take_back_several_operations() -> None:
+def test_an_undo_may_undo_several_operations() -> None:
     shop = build(
         "Shop",
         buy=operation(cls=3, ref="order")(buy),
@@ -229,13 +227,13 @@ def test_a_lookup_of_its_own_is_left_alone() -> None:
     assert shop.operations()["lookup"].params == ()
 
 
-def test_what_has_nothing_to_undo_says_so() -> None:
+def test_an_operation_with_nothing_to_undo_raises() -> None:
     shop = build("Shop", buy=operation(cls=2)(buy))()
-    with pytest.raises(UsageError, match=r"shop.buy has nothing to undo"):
+    with raises_message(UsageError, "shop.buy"):
         shop.undo_operation("buy")
-    with pytest.raises(UsageError, match="shop has no operation 'bye'") as caught:
+    with raises_message(UsageError, "'bye'") as caught:
         shop.undo_operation("bye")
-    assert caught.value.advice == "Did you mean 'buy'?"
+    assert_message(caught.value.advice, "'buy'")
 
 
 def test_a_subclass_declares_its_own_and_keeps_those_of_its_base() -> None:
@@ -297,18 +295,18 @@ def test_an_effect_class_is_given_by_name_or_by_number(name, number, world):
 
 
 @pytest.mark.parametrize(
-    ("given", "problem"),
+    ("given", "named"),
     [
-        ({}, "has no effect class"),
-        ({"effect": "read", "cls": 1}, "has both effect= and cls="),
-        ({"effect": "compensatable"}, "has effect='compensatable'"),
-        ({"effect": ["read"]}, r"has effect=\['read'\]"),
-        ({"cls": 6}, "has cls=6"),
-        ({"cls": "read"}, "has cls='read'"),
+        ({}, ["effect="]),
+        ({"effect": "read", "cls": 1}, ["effect=", "cls="]),
+        ({"effect": "compensatable"}, ["effect='compensatable'"]),
+        ({"effect": ["read"]}, ["effect=['read']"]),
+        ({"cls": 6}, ["cls=6"]),
+        ({"cls": "read"}, ["cls='read'"]),
     ],
 )
-def test_an_invalid_effect_class_is_refused_with_the_valid_names(given, problem, world):
+def test_an_invalid_effect_class_is_refused_with_the_valid_names(given, named, world):
     for declare in (operation, lambda **options: world.tool(print, **options)):
-        with pytest.raises(UsageError, match=problem) as caught:
+        with raises_message(UsageError, *named) as caught:
             declare(**given)
         assert "'compensable', 'irreversible'" in str(caught.value)

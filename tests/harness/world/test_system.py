@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof._model.effect import Change
 from sagaproof._world.delivery import Delivery, Handled
@@ -68,7 +69,7 @@ class Fragile(System):
 
 
 @pytest.mark.parametrize("how", ["refused", "broken"])
-def test_what_fails_half_way_leaves_every_row_as_it_was(how: str) -> None:
+def test_an_operation_that_fails_halfway_leaves_every_row_unchanged(how: str) -> None:
     system = Fragile()
     system.rows.put("a", {"n": 1})
     system.rows.put("b", {"n": 1})
@@ -99,24 +100,24 @@ def test_after_a_failure_writes_count_as_set_up_again() -> None:
 
 
 @pytest.mark.parametrize(
-    ("args", "why", "says"),
+    ("args", "why", "named"),
     [
-        ({"item": "tea", "colour": "red"}, "unknown_field", "shop.buy has no parameter 'colour'"),
-        ({}, "missing_field", "shop.buy needs 'item'"),
-        ({"amount": 1}, "missing_field", "shop.buy needs 'item'"),
-        ({"item": 3}, "wrong_type", "shop.buy: item is 3, expected str"),
-        ({"item": None}, "wrong_type", "shop.buy: item is None, expected str"),
-        ({"item": "tea", "amount": "3"}, "wrong_type", "shop.buy: amount is '3', expected int"),
-        ({"item": "tea", "amount": 3.0}, "wrong_type", "shop.buy: amount is 3.0, expected int"),
-        ({"item": "tea", "amount": True}, "wrong_type", "shop.buy: amount is True, expected int"),
+        ({"item": "tea", "colour": "red"}, "unknown_field", ["shop.buy", "'colour'"]),
+        ({}, "missing_field", ["shop.buy", "'item'"]),
+        ({"amount": 1}, "missing_field", ["shop.buy", "'item'"]),
+        ({"item": 3}, "wrong_type", ["shop.buy", "item", "3", "str"]),
+        ({"item": None}, "wrong_type", ["shop.buy", "item", "None", "str"]),
+        ({"item": "tea", "amount": "3"}, "wrong_type", ["shop.buy", "amount", "'3'", "int"]),
+        ({"item": "tea", "amount": 3.0}, "wrong_type", ["shop.buy", "amount", "3.0", "int"]),
+        ({"item": "tea", "amount": True}, "wrong_type", ["shop.buy", "amount", "True", "int"]),
     ],
 )
 def test_arguments_that_do_not_fit_are_refused(
-    shop: Any, call: Call, args: dict[str, Any], why: str, says: str
+    shop: Any, call: Call, args: dict[str, Any], why: str, named: list[str]
 ) -> None:
     handled = call("buy", **args)
     assert code(handled) == (400, why)
-    assert handled.body["error"]["message"] == says
+    assert_message(handled.body["error"]["message"], *named)
     assert len(shop.orders) == 0
 
 
@@ -144,7 +145,7 @@ def test_an_unknown_operation_is_refused(call: Call) -> None:
 # Keys -------------------------------------------------------------------------------------------------------
 
 
-def test_a_repetition_gets_the_first_answer_and_changes_nothing(shop: Any, call: Call) -> None:
+def test_a_repetition_gets_the_first_response_and_changes_nothing(shop: Any, call: Call) -> None:
     first = call("buy", key="k", item="tea")
     again = call("buy", key="k", item="tea")
     assert again == Handled(first.status, first.body, (), replayed=True)
@@ -215,7 +216,7 @@ def test_an_operation_without_keys_heeds_none(shop: Any, call: Call) -> None:
 # Undo by key, fence, lookup ---------------------------------------------------------------------------------
 
 
-def test_an_undo_by_key_takes_back_what_came_under_it(shop: Any, call: Call) -> None:
+def test_an_undo_by_key_undoes_what_came_under_it(shop: Any, call: Call) -> None:
     call("buy", key="k", item="tea")
     undone = call("cancel", by_key="k")
     assert (undone.body["state"], undone.body["undone"], undone.body["id"]) == ("undone", True, "o_1")
@@ -320,7 +321,7 @@ def test_a_value_that_was_set_to_nothing_cannot_be_put_back_into_a_row_that_is_g
     assert code(wardrobe.handle(Delivery("undo_take", {}, target_key="k"))) == (409, "changed_since")
 
 
-def test_what_is_irreversible_can_be_fenced_and_not_undone() -> None:
+def test_an_irreversible_call_can_be_fenced_but_not_undone() -> None:
     class Post(System):
         name = "post"
         letters = Table()
@@ -346,7 +347,7 @@ def test_a_lookup_says_what_became_of_a_key(shop: System, call: Call) -> None:
     assert code(look(shop, "sell", "k")) == (404, "unknown_operation")
 
 
-def test_an_answer_carries_the_value_that_an_undo_would_put_back(call: Call) -> None:
+def test_a_response_carries_the_value_that_an_undo_would_put_back(call: Call) -> None:
     call("buy", item="tea")
     assert call("set_place", order="o_1", place="there").body["previous"] == {"place": "here"}
     assert call("set_place", order="o_1", place="there").body["previous"] == {"place": "there"}
@@ -380,7 +381,7 @@ def test_a_system_needs_a_name() -> None:
     class Nameless(System):
         pass
 
-    with pytest.raises(UsageError, match="Nameless has no name"):
+    with raises_message(UsageError, "Nameless"):
         Nameless()
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof._model.effect import Binding, Change
 from sagaproof._model.event import Applied, InvariantFailed, Rejected, Wrote
@@ -25,13 +26,13 @@ def system(name: str, *hosts: str) -> System:
     return found
 
 
-def test_two_systems_cannot_answer_for_one_host() -> None:
-    with pytest.raises(HostClash, match=r"host 'api.test' belongs to both 'one' and 'other'"):
+def test_two_systems_cannot_serve_one_host() -> None:
+    with raises_message(HostClash, "'api.test'", "'one'", "'other'"):
         World([system("one", "api.test", "one.test"), system("other", "api.test")])
 
 
 def test_two_systems_cannot_have_one_name() -> None:
-    with pytest.raises(UsageError, match=r"two systems are named 'one'"):
+    with raises_message(UsageError, "'one'"):
         World([system("one", "a.test"), system("one", "b.test")])
 
 
@@ -46,13 +47,13 @@ def test_operations_and_tables_are_known_by_their_full_names(state: World) -> No
     assert {("shop", "orders"), ("bank", "holds")} <= state.tables.keys()
 
 
-def test_what_set_up_writes_is_logged_as_written_from_outside(state: World, shop: Any) -> None:
+def test_set_up_writes_are_logged_as_external(state: World, shop: Any) -> None:
     state.clock.advance(2.0)
     shop.orders.put("a", {"n": 1})
     assert state.log == [Wrote(2.0, "shop", Change("orders", "a", None, {"n": 1}))]
 
 
-def test_what_a_call_writes_is_logged_as_its_effect(state: World, shop: Any) -> None:
+def test_the_writes_of_a_call_are_logged_as_its_effect(state: World, shop: Any) -> None:
     handled = state.deliver(shop, Delivery("buy", {"item": "tea"}, "k"), 4, None)
     (event,) = state.log
     assert isinstance(event, Applied)
@@ -76,7 +77,7 @@ def test_a_refusal_is_logged_with_its_status_and_code(state: World, shop: Any) -
     assert state.log == [Rejected(0.0, 0, 409, "sold_out", late=True)]
 
 
-def test_an_undo_bound_to_a_call_before_it_was_applied_takes_back_what_it_applied_since(
+def test_an_undo_bound_to_a_call_before_it_was_applied_undoes_what_it_applied_since(
     state: World, shop: Any
 ) -> None:
     state.deliver(shop, Delivery("buy", {"item": "tea"}, "k"), 0, None)
@@ -84,7 +85,7 @@ def test_an_undo_bound_to_a_call_before_it_was_applied_takes_back_what_it_applie
     assert [event.effect.undoes for event in state.log if isinstance(event, Applied)] == [None, 0]
 
 
-def test_an_undo_of_a_key_that_nobody_used_takes_back_nothing(state: World, shop: Any) -> None:
+def test_an_undo_of_a_key_that_nobody_used_undoes_nothing(state: World, shop: Any) -> None:
     state.deliver(shop, Delivery("buy", {"item": "tea"}, "k"), 0, None)
     state.deliver(shop, Delivery("cancel", {}, target_key="k"), 1, Binding(None, None))
     assert state.standing.effects[1].undoes is None
@@ -124,7 +125,7 @@ def test_time_moves_only_forward_and_begins_on_a_monday_morning() -> None:
     assert clock.isoformat() == "2026-01-05T09:00:00Z"
     clock.advance(90.5)
     assert (clock.now() - START, clock.isoformat()) == (90.5, "2026-01-05T09:01:30.500000Z")
-    with pytest.raises(ValueError, match="time cannot go back"):
+    with raises_message(ValueError, "-1.0"):
         clock.advance(-1.0)
 
 

@@ -6,6 +6,7 @@ import asyncio
 import json
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof._cli.journals import format_details, format_summary, read_overview
 from sagaproof.saga import (
@@ -67,7 +68,7 @@ def printed(journal):
     return format_details(standing) + format_summary(standing) + json.dumps(standing.to_json())
 
 
-def test_undo_gets_the_credentials_and_nobody_else(start, cases, journal):
+def test_only_the_undo_gets_the_credentials(start, cases, journal):
     steps = []
     undo = lambda step: (steps.append(step), fail())  # noqa: E731
     saga = start(Tool(grant, cls=4, ref="id", undo=undo, before=lambda _: {"password": "made-up-7"}, **ONCE))
@@ -146,5 +147,5 @@ def test_async_runtime_takes_names(journal):
 
 @pytest.mark.parametrize("names", ["pin", [""], [1], None])
 def test_names_must_be_a_list_of_names(journal, names):
-    with pytest.raises(SagaMisuse, match="is not a list of field names"):
+    with raises_message(SagaMisuse, "redact="):
         Runtime([], journal=journal, redact=names)

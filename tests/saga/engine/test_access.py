@@ -5,6 +5,7 @@ import itertools
 import threading
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof import explore
 from sagaproof.saga import AsyncRuntime, Call, Decision, Parked, Record, SqliteJournal
@@ -126,7 +127,7 @@ async def test_concurrent_calls_are_journalled_in_order_and_hold_the_pivot_back(
     saga = await runtime_of(world, Watched()).resume("order")
     charges = [saga.call("charge", {"what": what}, what) for what in "abcdd"]
     *_, mail = await asyncio.gather(*charges, saga.call("mail", {"what": "m"}))
-    assert "in flight" in mail.error
+    assert_message(mail.error, "a, b, c, d")
     assert [step.call_id for step in (await saga.give_up()).steps] == list("abcd")
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof.saga import (
     AsyncRuntime,
@@ -59,7 +60,7 @@ def test_waiting_call_is_reported_as_not_sent(world: World) -> None:
     saga = waiting(world)
     result = saga.call("mail", HELLO, "m")
     assert (result.outcome, result.waits) == (Outcome.FAILED, True)
-    assert "waits for approval and was not sent" in result.text
+    assert_message(result.text, "mail", "approval")
     assert sent(world) == []
 
 
@@ -112,7 +113,7 @@ def test_an_id_that_waits_cannot_be_used_for_other_arguments(world: World) -> No
     saga = waiting(world)
     approve(world)
     result = saga.call("mail", {"what": "other"}, "m")
-    assert "was used before" in result.text
+    assert_message(result.text, "'m'")
     assert sent(world) == []
 
 
@@ -156,7 +157,7 @@ def test_rejected_call_is_always_refused_with_the_reason(world: World) -> None:
     runtime(world).decide("order", Decision.reject("too harsh"), by="anna")
     for call_id in ("m", "n"):
         result = saga.call("mail", HELLO, call_id)
-        assert "anna decided: reject m (too harsh)" in result.text
+        assert_message(result.text, "anna", "reject m", "too harsh")
         assert not result.waits
     assert list(world.cases) == ["order/approval/m"]
     assert saga.give_up().status == "compensated"
@@ -169,7 +170,7 @@ def test_expired_approval_is_requested_again(world: World) -> None:
     now[0] = 1000.0  # nobody is hurried
     approve(world, **options)
     now[0] = 1060.0
-    with pytest.raises(DecisionRefused, match="has expired"):
+    with raises_message(DecisionRefused, "late:", "expired"):
         approve(world, **options)
     assert saga.call("mail", HELLO, "m").waits
     assert list(world.cases) == ["order/approval/m", "order/approval/m/2"]
@@ -202,7 +203,7 @@ def test_approval_after_the_end_is_late(world: World) -> None:
 def test_call_id_is_required_when_several_calls_wait(world: World) -> None:
     saga = waiting(world)
     saga.call("mail", {"what": "other"}, "n")
-    with pytest.raises(DecisionRefused, match="several calls wait for approval: m, n"):
+    with raises_message(DecisionRefused, "m, n", "call_id="):
         approve(world)
     approve(world, "n")
     assert saga.call("mail", HELLO, "m").waits
@@ -213,7 +214,7 @@ def test_undelivered_request_is_sent_later(world: World, caplog: pytest.LogCaptu
     world.lasting = {"desk": "down/all"}
     with caplog.at_level(logging.ERROR):
         saga = waiting(world)
-        assert "not delivered" in saga.call("mail", HELLO, "m").text
+        assert_message(saga.call("mail", HELLO, "m").text, "mail", "approval")
     fresh = runtime(world)
     assert fresh.send_cases() == 1
     world.lasting = {}
@@ -254,7 +255,7 @@ def test_a_tool_can_ask_for_approval_only_if_it_is_irreversible(world: World) ->
     saga = Runtime(tools, journal=world, desk=world).start("order")
     assert saga.call("mail", HELLO).waits
     assert saga.call("post", HELLO).ok
-    with pytest.raises(ToolMistake, match="only for irreversible tools"):
+    with raises_message(ToolMistake, "approval=True", "irreversible"):
         world.tool("tag", 2, approval=True)
 
 

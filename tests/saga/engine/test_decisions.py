@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof.saga import (
     AsyncRuntime,
@@ -185,7 +186,7 @@ def test_each_decision_in_each_state_ends_the_saga_or_is_refused_and_changes_not
     assert (said(ending), standing(books.world)) == expected
     assert kinds(books.world)[-1] == "closed"
     assert all(effect.undone <= 1 for effect in books.world.effects)
-    assert ending.decisions[0].line.startswith("anna decided: ")
+    assert_message(ending.decisions[0].line, "anna")
 
 
 @pytest.mark.parametrize("state", STATES)
@@ -293,7 +294,7 @@ def test_a_decision_about_a_settled_saga_is_late_and_names_who_settled_it(books:
     decide(books, Decision.accept("too small to chase"))
     error = refused(books, Decision.retry())
     assert error.reason == "late"
-    assert "anna decided: accept (too small to chase)" in str(error)
+    assert_message(str(error), "anna", "accept", "too small to chase")
 
 
 def test_a_decision_about_a_saga_that_needs_none_is_refused(books: Books) -> None:
@@ -308,7 +309,7 @@ def test_second_decision_about_a_case_is_contradictory(books: Books) -> None:
     decide(books, Decision.retry())  # fails again: case 2
     error = refused(books, Decision.accept("small"), case=1)
     assert error.reason == "contradictory"
-    assert "case 2 is open now" in str(error)
+    assert_message(str(error), "case 2")
 
 
 def test_decision_during_another_is_contradictory(books: Books, crash: type[BaseException]) -> None:
@@ -319,7 +320,7 @@ def test_decision_during_another_is_contradictory(books: Books, crash: type[Base
     books.world.lasting = {}
     error = refused(books, Decision.accept("small"))
     assert error.reason == "contradictory"
-    assert "in progress" in str(error)
+    assert_message(str(error), "contradictory:", "anna")
 
 
 def test_two_processes_that_decide_at_the_same_time_decide_once(books: Books) -> None:
@@ -342,16 +343,16 @@ def test_decision_needs_an_explanation_and_an_author(books: Books) -> None:
         Decision.handled()
     with pytest.raises(SagaMisuse, match="explanation"):
         Decision.handled(steps={"x": ""})
-    with pytest.raises(SagaMisuse, match="who decides"):
+    with raises_message(SagaMisuse, "by="):
         books.runtime().decide("order", Decision.retry(), by="")
-    with pytest.raises(SagaMisuse, match="not a Decision"):
+    with raises_message(SagaMisuse, "'retry'", "Decision"):
         books.runtime().decide("order", "retry", by="anna")  # type: ignore[arg-type]
 
 
 def test_decision_about_an_unknown_call_or_case_is_refused(books: Books) -> None:
     books.failed_undo()
-    assert "no call call_9" in str(refused(books, Decision.handled(steps={"call_9": "done"})))
-    assert "no case 7" in str(refused(books, Decision.retry(), case=7))
+    assert_message(str(refused(books, Decision.handled(steps={"call_9": "done"}))), "call_9")
+    assert_message(str(refused(books, Decision.retry(), case=7)), "case 7")
 
 
 # What cannot be carried out --------------------------------------------------------------------------------
@@ -456,7 +457,7 @@ def test_repeating_handled_opens_no_second_case(books: Books) -> None:
     by_phone = Decision.handled(steps={"call_1": "by phone"})
     first = decide(books, by_phone)
     assert decide(books, by_phone) == first
-    with pytest.raises(DecisionRefused, match=r"contradictory: call_1 .*: by phone"):
+    with raises_message(DecisionRefused, "contradictory:", "call_1", "by phone"):
         decide(books, Decision.handled(steps={"call_1": "by mail", "call_2": "by mail"}))
     assert len(first.decisions) == len(decide(books, by_phone).decisions) == 1
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof.saga import (
     ABSENT,
@@ -312,7 +313,7 @@ def test_an_older_epoch_is_refused_with_the_next_number_too(
 
 def test_an_id_in_use_is_refused_whoever_holds_it(process: Start) -> None:
     saga = process("one").start("order")
-    with pytest.raises(SagaMisuse, match="'order' already"):
+    with raises_message(SagaMisuse, "'order'"):
         process("two").start("order")
     assert saga.finish().status == "completed"
 

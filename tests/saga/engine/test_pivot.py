@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof.saga import ABSENT, Call, Found, Outcome, PivotView, Retry, Runtime, Saga
 
@@ -56,7 +57,7 @@ def test_the_agent_hears_of_a_call_that_was_not_applied_before_the_irreversible_
     assert call(saga, "credit") is Outcome.UNKNOWN
     refused = saga.call("mail", {"what": "m"})
     assert refused.outcome is Outcome.FAILED
-    assert "not applied after all: credit" in refused.text
+    assert_message(refused.text, "credit (call_1)")
     assert call(saga, "mail") is Outcome.OK
 
 
@@ -82,12 +83,12 @@ def test_the_users_check_holds_an_irreversible_call_back(
     assert (seen[0].tool, [step.ref for step in seen[0].done]) == ("mail", ["credit-1"])
 
 
-def test_a_check_that_fails_has_not_said_yes(world: World) -> None:
+def test_a_check_that_fails_does_not_count_as_approval(world: World) -> None:
     assert call(start(world, before_pivot=lambda _view: 1 / 0), "mail") is Outcome.FAILED
     assert world.effects == []
 
 
-def test_past_the_pivot_only_what_nobody_will_undo(world: World) -> None:
+def test_past_the_pivot_only_calls_without_an_undo_are_allowed(world: World) -> None:
     saga = start(world)
     call(saga, "mail")
     assert call(saga, "credit") is Outcome.FAILED
@@ -106,7 +107,7 @@ def test_a_failure_past_the_pivot_that_was_made_good_is_none(world: World) -> No
     assert saga.finish().status == "completed"
 
 
-def test_a_failure_past_the_pivot_calls_for_a_person(world: World) -> None:
+def test_a_failure_past_the_pivot_is_escalated(world: World) -> None:
     saga = start(world)
     call(saga, "credit")
     call(saga, "mail")
@@ -137,7 +138,7 @@ def test_an_irreversible_call_of_unknown_outcome_is_the_pivot(world: World) -> N
     assert world.undos == []
 
 
-def test_a_refused_irreversible_call_is_no_pivot(world: World) -> None:
+def test_a_refused_irreversible_call_is_not_a_pivot(world: World) -> None:
     saga = start(world)
     call(saga, "credit")
     world.lasting = {"mail": "refuse/all"}
@@ -147,7 +148,7 @@ def test_a_refused_irreversible_call_is_no_pivot(world: World) -> None:
 
 
 @pytest.mark.parametrize("fault", ["late/all", "down/all", "lost/all"])
-def test_a_fence_tells_an_ambiguous_pivot_from_none(world: World, fault: str) -> None:
+def test_a_fence_resolves_an_ambiguous_pivot(world: World, fault: str) -> None:
     saga = start(world, fence=world.fence)
     call(saga, "credit")
     world.lasting = {"mail": fault}

@@ -6,6 +6,7 @@ import logging
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from tests.messages import assert_any_message, assert_message, raises_message
 from tests.saga.conftest import Crash
 
 from sagaproof.saga import ABSENT, NotApplied, Outcome, Record, Retry, Runtime, SagaMisuse, UnreadableJournal
@@ -156,7 +157,7 @@ def test_undelivered_case_is_sent_again(world: World, caplog: pytest.LogCaptureF
     with caplog.at_level(logging.ERROR):
         ending = saga.give_up()
     assert (ending.status, ending.case_sent) == ("escalated", False)
-    assert "could not be sent" in caplog.text
+    assert_any_message(caplog.messages, "order/case")
     assert runtime(world).send_cases() == 1
     world.lasting = {}
     assert runtime(world).send_cases() == 0
@@ -196,8 +197,8 @@ def test_a_case_quotes_both_the_error_of_a_call_and_that_of_its_lookup(world):
     saga = runtime(world, "a", lookup=world.look_up).start("order")
     saga.call("a", {"what": "a"})
     (step,) = saga.finish().case.steps
-    assert step.error.startswith("TimeoutError: no answer; its lookup failed: Http")
-    assert step.error.count("its lookup failed") == 1
+    assert_message(step.error, "TimeoutError: no answer", "Http")
+    assert step.error.count("HTTP 400") == 1
 
 
 def test_recovery_sends_pending_cases(world: World) -> None:
@@ -235,7 +236,7 @@ def test_unreadable_saga_does_not_block_recovery_of_others(world: World) -> None
 def test_inconsistent_record_raises(world: World) -> None:
     runtime(world).start("order")
     world.rows["order"].append(Record("undoing", {"call_id": "none", "at": 0.0}))
-    with pytest.raises(UnreadableJournal, match="record 2 of saga 'order', undoing"):
+    with raises_message(UnreadableJournal, "record 2", "'order'", "undoing"):
         runtime(world).saga("order")
 
 

@@ -4,6 +4,7 @@ import asyncio
 from types import SimpleNamespace
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof.saga import AsyncRuntime, Decision, JournalError, Runtime, SagaMisuse, SqliteJournal
 
@@ -115,14 +116,14 @@ async def test_the_async_loop_repeats_until_it_is_stopped(journal, is_cancelled)
 
 
 @pytest.mark.parametrize(
-    ("handler", "every_s", "message"),
-    [(None, 1, "not a function"), (asyncio.sleep, 1, "is async"), (print, 0, "every_s=0")],
+    ("handler", "every_s", "named"),
+    [(None, 1, "on_running=None"), (asyncio.sleep, 1, "AsyncRuntime"), (print, 0, "every_s=0")],
 )
-def test_bad_arguments_are_refused(runtime, handler, every_s, message):
-    with pytest.raises(SagaMisuse, match=message):
+def test_bad_arguments_are_refused(runtime, handler, every_s, named):
+    with raises_message(SagaMisuse, named):
         runtime.recover_forever(handler, every_s=every_s)
 
 
 def test_a_journal_without_leases_is_refused(world):
-    with pytest.raises(SagaMisuse, match="needs a LeasedJournal"):
+    with raises_message(SagaMisuse, "LeasedJournal"):
         Runtime([], journal=world).recover_forever(print)

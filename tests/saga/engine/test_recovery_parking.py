@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof.saga import (
     AsyncRuntime,
@@ -121,7 +122,7 @@ def test_saga_that_keeps_killing_the_process_is_parked_and_others_recover(shop: 
     assert shop.undone == ["before", "after"]
     assert [(one.saga, one.attempts, one.told) for one in shop.runtime().parked()] == [("poison", 4, True)]
     (case,) = shop.cases.values()
-    assert "recovery failed 3 times" in str(case.cause)
+    assert_message(str(case.cause), "3")
     assert [step.call_id for step in case.steps] == ["c1"]
 
 
@@ -134,7 +135,7 @@ def test_parked_saga_is_skipped_and_escalated_once(shop: Shop) -> None:
     assert shop.runtime().send_cases() == 0
     assert len(shop.told) == 1
     assert SqliteJournal(shop.path).open_sagas() == ["poison"]
-    with pytest.raises(Parked, match=r"'poison' is parked: .*retry\('poison'\)"):
+    with raises_message(Parked, "'poison'", "retry('poison')"):
         shop.runtime().resume("poison")
 
 
@@ -219,7 +220,8 @@ def test_saga_whose_recovery_raises_is_parked(shop: Shop, monkeypatch: pytest.Mo
         with pytest.raises(ExceptionGroup, match=" 1 of "):
             shop.runtime().recover()
     shop.runtime().recover()
-    assert [one.reason for one in shop.runtime().parked()] == ["recovery failed 3 times: RuntimeError: a bug"]
+    [message] = [one.reason for one in shop.runtime().parked()]
+    assert_message(message, "3", "RuntimeError: a bug")
     assert len(shop.told) == 1
 
 
@@ -306,7 +308,7 @@ def test_a_record_of_a_later_release_parks_the_saga_until_that_release_is_there(
     journal.append("b", number, Record("from the future", {}))  # type: ignore[arg-type]
     shop.runtime().recover()
     (parked,) = shop.runtime().parked()
-    assert "'from the future', which this version does not know" in parked.reason
+    assert_message(parked.reason, "'from the future'")
     shop.spoil(f"DELETE FROM record WHERE saga = 'b' AND number = {number}")  # as that release would read it
     shop.spoil(f"UPDATE lease SET number = {number - 1} WHERE saga = 'b'")
     assert shop.runtime().retry("b").ending is not None
@@ -340,7 +342,7 @@ def test_corruption_while_open_raises_and_escalates_each_time(shop: Shop) -> Non
         with pytest.raises(UnreadableJournal):
             runtime.recover()
         assert shop.told == ["journal/unreadable"] * number
-    assert "cannot be read" in str(shop.cases["journal/unreadable"].cause)
+    assert_message(str(shop.cases["journal/unreadable"].cause), "UnreadableJournal")
 
 
 # --- a journal of the release before ----------------------------------------------------------------------

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof.saga import (
     CallableDesk,
@@ -135,15 +136,15 @@ def test_saga_is_written_off_once(damaged: Shop) -> None:
     "decision", [Decision.retry(), Decision.go_on(), Decision.handled(steps={"c1": "refunded"})]
 )
 def test_other_decisions_about_an_unreadable_saga_are_refused(damaged: Shop, decision: Decision) -> None:
-    with damaged.runtime() as runtime, pytest.raises(DecisionRefused, match=r"impossible.*cannot be read"):
+    with damaged.runtime() as runtime, raises_message(DecisionRefused, "impossible:", "'b'"):
         runtime.decide("b", decision, by="anna")
 
 
 def test_readable_saga_cannot_be_written_off(shop: Shop) -> None:
     with shop.runtime() as runtime:
-        with pytest.raises(DecisionRefused, match=r"impossible: .*'b'.*no case"):
+        with raises_message(DecisionRefused, "impossible:", "'b'"):
             runtime.decide("b", ACCEPT, by="anna")
-        with pytest.raises(SagaMisuse, match="there is no saga 'c'"):
+        with raises_message(SagaMisuse, "'c'"):
             runtime.decide("c", ACCEPT, by="anna")
     assert shop.recover() == ["a", "b"]
 
@@ -152,7 +153,10 @@ def test_leased_saga_cannot_be_written_off(shop: Shop) -> None:
     with shop.runtime() as runtime:
         saga = runtime.resume("b")
         shop.spoil(DAMAGES["altered"])
-        with shop.runtime() as other, pytest.raises(DecisionRefused, match=r"contradictory.*another runner"):
+        with (
+            shop.runtime() as other,
+            raises_message(DecisionRefused, "contradictory:", "'b'", varying=r"\(.*\)|\d+ s"),
+        ):
             other.decide("b", ACCEPT, by="anna")
         assert saga.call("sell", {"what": "cup"}, "c2").ok
 
@@ -166,8 +170,9 @@ def test_overview_shows_the_write_off_and_its_author(damaged: Shop) -> None:
         assert [one.saga for one in unsettled_overviews(reader, 0.0)] == ["a"]
         seen = overview_of(reader, "b", 0.0, reader.parking_reasons())
     assert seen is not None
-    assert seen.state == "settled: accepted, though it cannot be read"
-    assert seen.decisions == ("anna decided: accept (too small to chase)",)
+    assert_message(seen.state, "accepted")
+    [decision] = seen.decisions
+    assert_message(decision, "anna", "accept", "too small to chase")
 
 
 def test_migration_adds_record_counts(shop: Shop) -> None:
@@ -180,7 +185,7 @@ def test_migration_adds_record_counts(shop: Shop) -> None:
     with SqliteJournal(shop.path) as journal:
         assert len(journal.read("b")) == 3
     shop.spoil(DAMAGES["no end"])
-    with SqliteJournal(shop.path) as journal, pytest.raises(UnreadableJournal, match="records 3 to 3"):
+    with SqliteJournal(shop.path) as journal, raises_message(UnreadableJournal, "3"):
         journal.read("b")
 
 
@@ -201,11 +206,11 @@ def test_recovered_saga_in_use_is_shared_and_not_recovered_again(
 def test_id_with_a_lone_surrogate_is_refused(shop: Shop, saga: str) -> None:
     with shop.runtime() as runtime:
         for ask in (runtime.start, runtime.resume, runtime.saga, runtime.retry):
-            with pytest.raises(SagaMisuse, match=rf"character {len(saga)} .*surrogate"):
+            with raises_message(SagaMisuse, len(saga)):
                 ask(saga)
 
 
 def test_a_used_id_is_refused_without_the_error_of_the_journal(shop: Shop) -> None:
-    with shop.runtime() as runtime, pytest.raises(SagaMisuse, match="'b' already") as caught:
+    with shop.runtime() as runtime, raises_message(SagaMisuse, "'b'") as caught:
         runtime.start("b")
     assert caught.value.__suppress_context__

@@ -9,6 +9,7 @@ from opentelemetry import trace
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+from tests.messages import assert_message
 
 from sagaproof.saga import AsyncRuntime, Retry, Runtime, Tool
 
@@ -36,11 +37,10 @@ def test_log_records_without_opentelemetry(kind, world, caplog, monkeypatch):
     monkeypatch.setitem(sys.modules, "opentelemetry.trace", None)
     caplog.set_level(logging.INFO, "sagaproof.saga")
     charge_and_refund(kind, world)
-    assert caplog.messages == [
-        "saga 'order': call charge ('pay'), attempt 1: ambiguous (TimeoutError)",
-        "saga 'order': call charge ('pay'), attempt 2: ok",
-        "saga 'order': undo charge ('pay'), attempt 1: ok",
-    ]
+    lost, retried, undone = caplog.messages
+    assert_message(lost, "'order'", "call charge", "'pay'", "attempt 1", "ambiguous", "TimeoutError")
+    assert_message(retried, "'order'", "call charge", "'pay'", "attempt 2", "ok")
+    assert_message(undone, "'order'", "undo charge", "'pay'", "attempt 1", "ok")
     assert {record.levelname for record in caplog.records} == {"INFO"}, "the harness reads higher levels"
     assert caplog.records[2].sagaproof["operation"] == "undo"
     assert SECRET not in repr([vars(record) for record in caplog.records])

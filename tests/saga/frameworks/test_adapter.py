@@ -7,6 +7,7 @@ from importlib import metadata
 from pathlib import Path
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof.saga import SagaMisuse
 from sagaproof.saga._adapter import OLDEST, Adapter, requires
@@ -22,7 +23,7 @@ def test_the_oldest_versions_are_those_of_the_extra(extra):
 def test_a_missing_framework_names_the_pip_command(monkeypatch):
     monkeypatch.setitem(OLDEST, "mcp", {"no-such-package": "1.0"})
     with (
-        pytest.raises(ImportError, match=r"not installed. Run: pip install 'no-such-package>=1.0'"),
+        raises_message(ImportError, "pip install 'no-such-package>=1.0'"),
         requires("mcp"),
     ):
         __import__("no_such_package")
@@ -44,7 +45,7 @@ def test_a_broken_installation_names_the_pip_command():
 
 
 def test_a_runtime_is_not_a_saga(shop):
-    with pytest.raises(SagaMisuse, match=r"is not a saga. Pass the result of runtime.resume"):
+    with raises_message(SagaMisuse, "runtime.resume"):
         Adapter(shop.runtime())
 
 

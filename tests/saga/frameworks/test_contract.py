@@ -5,6 +5,7 @@ import threading
 
 import pytest
 from tests.frameworks.releases import mcp_error, pydantic_ai_cancels_tools
+from tests.messages import assert_message, raises_message
 
 from sagaproof.saga import AsyncRuntime, Decision, JournalError, NotApplied, Tool, ToolMistake
 
@@ -28,10 +29,10 @@ async def test_give_up_compensates_in_reverse_and_keeps_the_error(agent, runtime
     )
     assert results["d"] == "failed, not applied: NotApplied: the card was declined"
     assert results["g"].startswith('ok: {"status":"compensated"')
-    assert "has ended" in results["m"]
+    assert_message(results["m"], "'order'", "compensated")
     assert shop.log == ["charge 5", "charge 6", "refund 6", "refund 5"]
     cause = runtime.saga("order").ending.cause
-    assert cause == "out of stock (last error: charge (d): NotApplied: the card was declined)"
+    assert_message(cause, "out of stock", "charge (d)", "NotApplied: the card was declined")
 
 
 async def test_give_up_after_the_pivot_escalates_and_says_so(agent, shop):
@@ -85,8 +86,10 @@ async def test_give_up_next_to_a_write_leaves_nothing(agent, runtime, shop, orde
 async def test_invalid_arguments_are_explained_to_the_model(agent, shop):
     runtime = shop.runtime()
     results = await agent(runtime, [[("c", "charge", {"amount": "five"})], [("g", "give_up", {})]])
-    assert results["c"].startswith("failed, not applied: charge was not called: amount: ")
-    assert results["g"] == "failed, not applied: give_up was not called: reason: Field required"
+    assert_message(results["c"], "failed, not applied", "charge", "amount:", varying=r"Input should .*")
+    assert_message(
+        results["g"], "failed, not applied", "give_up", "reason: Field required", varying=r"Field required"
+    )
     assert shop.log == []
     assert runtime.saga("order").ending is None
 
@@ -122,7 +125,7 @@ async def test_a_call_that_is_replayed_after_a_restart_is_not_made_again(agent, 
 
 async def test_a_call_waits_for_approval_across_runs(agent, shop):
     runtime = shop.runtime(approval=True)
-    assert "waits for approval" in (await agent(runtime, [[MAIL]]))["m"]
+    assert_message((await agent(runtime, [[MAIL]]))["m"], "mail", "approval")
     assert runtime.saga("order").waits
     assert (await runtime.decide("order", Decision.approve(), by="anna")).waits
     assert await agent(runtime, [[("again", "mail", {})]]) == {"again": "ok: null"}
@@ -170,5 +173,5 @@ async def test_a_failed_compensation_is_not_reported_as_compensated(agent, shop)
 
 async def test_a_tool_named_give_up_is_rejected(agent, shop):
     shop.tools.append(Tool(shop.look, effect="read", name="give_up"))
-    with pytest.raises(ToolMistake, match=r"'give_up'.*Pass another name"):
+    with raises_message(ToolMistake, "'give_up'", "name="):
         await agent(shop.runtime(), [])

@@ -6,6 +6,7 @@ import asyncio
 
 import pytest
 from tests.frameworks.releases import create_agent, mcp_error, saga_client, skip_without
+from tests.messages import assert_message, raises_message
 
 from sagaproof.saga import ABSENT, Found, NotApplied, Retry, Runtime, SagaMisuse, Tool
 
@@ -136,7 +137,7 @@ def test_a_graph_does_not_send_an_expired_key_again(shop, graph):
     declare(shop, lambda *, key: ask(shop.log.append(key)))
     graph.run()
     graph.now = 10**6
-    assert graph.run("yes").startswith("unknown: its key expired while it was paused")
+    assert_message(graph.run("yes"), "unknown:", "key")
     assert shop.log == ["order/p"]
 
 
@@ -216,7 +217,7 @@ def test_pydantic_ai_defers_a_call(shop, scripted_function_model, where, answer,
         results = DeferredToolResults(**{"calls" if where == "deferred" else "approvals": {"p": answer}})
         asyncio.run(agent.run(message_history=paused.all_messages(), deferred_tool_results=results))
     assert (saga.ending.status, shop.log) == ("completed", log)
-    with pytest.raises(SagaMisuse, match="has no context here"):
+    with raises_message(SagaMisuse, "run_context()"):
         run_context()
 
 

@@ -6,6 +6,7 @@ import asyncio
 
 import pytest
 from tests.frameworks.releases import create_agent, mcp_error, saga_client
+from tests.messages import assert_message
 
 from sagaproof.saga import Decision, Runtime
 from sagaproof.saga._adapter import Adapter
@@ -49,7 +50,7 @@ def test_each_turn_is_applied_once_across_restarts_and_trimming(shop, restart, w
 
 
 @pytest.mark.parametrize("message", [None, "always the same"])
-def test_turns_are_told_apart_without_message_ids(shop, restart, message):
+def test_turns_are_distinguished_without_message_ids(shop, restart, message):
     for _ in range(2):
         history = []
         for call in (FIVE, FIVE, SEVEN, FIVE):
@@ -57,7 +58,7 @@ def test_turns_are_told_apart_without_message_ids(shop, restart, message):
     assert shop.log == ["charge 5", "charge 5", "charge 7", "charge 5"]
 
 
-def test_turns_are_told_apart_without_any_history(shop, restart):
+def test_turns_are_distinguished_without_any_history(shop, restart):
     for run in range(2):
         saga = restart()
         for step in range(3):
@@ -76,7 +77,7 @@ def test_a_repeat_after_a_lost_result_is_not_applied_again(shop, restart):
 
 def test_a_replay_with_other_arguments_is_refused(shop, restart):
     play(restart(), FIVE, "m1")
-    assert "was used before" in play(restart(), SEVEN, "m1").result
+    assert_message(play(restart(), SEVEN, "m1").result, "'0'", "charge")
     assert shop.log == ["charge 5"]
 
 
@@ -107,7 +108,7 @@ def test_an_approval_covers_one_turn(shop):
     history = [play(saga, MAIL, "m1")]
     runtime.decide("order", Decision.approve(), by="anna")
     history.append(play(saga, MAIL, "m2", history))
-    assert "waits for approval" in play(saga, MAIL, "m3", history).result
+    assert_message(play(saga, MAIL, "m3", history).result, "mail", "approval")
     assert shop.log == ["mail"]
 
 

@@ -9,6 +9,7 @@ from typing import Annotated, TypedDict
 
 import pytest
 from tests.frameworks.releases import mcp_error, quiet_server_options, saga_client, skip_without, text_of
+from tests.messages import assert_message, raises_message
 
 from sagaproof.saga import JournalError, Runtime, SagaMisuse, Tool
 
@@ -43,7 +44,7 @@ def test_a_tool_node_knows_the_turn_even_if_it_runs_calls_one_by_one(shop, scrip
     model = scripted_chat_model([[MAIL, CHARGE][::order]])
     mail, charge = run_tool_node(shop.runtime(Runtime).start("order"), model)[::order]
     assert (mail.status, charge.status) == ("error", "success")
-    assert "call it alone" in mail.content
+    assert_message(mail.content, "mail", "irreversible")
     assert shop.log == ["charge 5"]
 
 
@@ -69,7 +70,7 @@ def test_retry_middleware_does_not_hide_a_journal_error(shop, scripted_chat_mode
 
 
 def test_an_async_saga_in_a_sync_graph_is_explained(shop, scripted_chat_model):
-    with pytest.raises(SagaMisuse, match="Run the agent with await"):
+    with raises_message(SagaMisuse, "'charge'", "await"):
         run_tool_node(shop.runtime().start("order"), scripted_chat_model([[CHARGE]]))
 
 
@@ -128,7 +129,8 @@ def test_openai_tools_are_strict_where_their_schema_allows_it(shop):
 @pytest.mark.parametrize("arguments", ['{"amount": ', "[5]"])
 async def test_arguments_that_are_not_an_object_are_refused(agent, shop, arguments):
     results = await agent(shop.runtime(), [[("c", "charge", arguments)]])
-    assert results == {"c": "failed, not applied: charge was not called: its arguments are not a JSON object"}
+    assert list(results) == ["c"]
+    assert_message(results["c"], "failed, not applied", "charge", "JSON")
 
 
 @pytest.mark.asyncio
@@ -160,16 +162,16 @@ async def test_a_function_can_name_the_saga_of_an_mcp_request(shop):
 
 @pytest.mark.asyncio
 @pytest.mark.parametrize(
-    ("meta", "message"),
+    ("meta", "named"),
     [
-        ({}, "names no saga"),
-        ({"sagaproof/saga": 7}, "is 7, which is not a valid id"),
-        ({"sagaproof/saga": "one", "sagaproof/call_id": []}, r"call_id'\] is \[\]"),
+        ({}, ["saga="]),
+        ({"sagaproof/saga": 7}, ["7"]),
+        ({"sagaproof/saga": "one", "sagaproof/call_id": []}, ["call_id", "[]"]),
     ],
 )
-async def test_an_mcp_request_with_a_bad_id_is_a_protocol_error(shop, meta, message):
+async def test_an_mcp_request_with_a_bad_id_is_a_protocol_error(shop, meta, named):
     async with saga_client(shop.runtime()) as client:
-        with pytest.raises(mcp_error(), match=message):
+        with raises_message(mcp_error(), *named):
             await client.call_tool("charge", {"amount": 1}, meta=meta)
     assert shop.log == []
 
@@ -194,8 +196,8 @@ async def test_mcp_finish_is_refused_next_to_a_write_and_while_a_call_waits(shop
         )
         await client.call_tool("mail", {})
         waiting = await client.call_tool("finish", {})
-    assert "call it alone" in text_of(early)
-    assert "needs approval" in text_of(waiting)
+    assert_message(text_of(early), "finish")
+    assert_message(text_of(waiting), "finish", "approval")
     assert runtime.saga("order").ending is None
 
 

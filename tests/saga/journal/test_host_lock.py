@@ -6,6 +6,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from tests.messages import assert_any_message, raises_message
 
 from sagaproof.saga import JournalError, Runtime, SqliteJournal
 from sagaproof.saga._journal import host_lock
@@ -34,7 +35,7 @@ def test_a_second_host_is_refused_until_the_first_is_killed(path):
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as other:
         assert other.stdout.readline() == b"ready\n"
         for kind in (SqliteJournal, JournalReader):
-            with pytest.raises(JournalError, match=r"in use on another host \(web-2\)"):
+            with raises_message(JournalError, "web-2"):
                 kind(path)
         other.kill()
     JournalReader(path).close()
@@ -49,7 +50,7 @@ def test_containers_on_one_kernel_share_the_journal_until_the_last_has_left(path
     with SqliteJournal(path):
         old.close()
         monkeypatch.setattr(host_lock, "boot_id", lambda: "another kernel")
-        with pytest.raises(JournalError, match="another host"):
+        with raises_message(JournalError, "(vm)"):
             SqliteJournal(path)
     SqliteJournal(path).close()
 
@@ -71,4 +72,4 @@ def test_a_file_system_without_locks_gets_a_warning(path, monkeypatch, caplog):
 
     monkeypatch.setattr("fcntl.flock", unsupported)
     SqliteJournal(path).close()
-    assert "cannot be detected" in caplog.text
+    assert_any_message(caplog.messages, "sagas.db", varying=r"\[Errno.*")

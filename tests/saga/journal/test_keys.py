@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof.saga import CallableDesk, Decision, Record, Retry, Runtime, SqliteJournal, Step, Tool
 from sagaproof.saga._journal.keys import key_of
@@ -81,7 +82,7 @@ def test_no_call_has_the_key_of_the_undo_of_another() -> None:
     assert saga.call("credit", {}, "b").ok
     second = saga.call("credit", {}, "b/undo")
     assert not second.ok
-    assert "'b/undo' ends in /undo" in second.text
+    assert_message(second.text, "'b/undo'")
     saga.give_up("not wanted")
     assert keys == ["a/b", "a/b/undo"]
 

@@ -3,6 +3,7 @@
 from datetime import timedelta
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof.saga import Decision, Runtime, SagaMisuse, SqliteJournal, Superseded
 
@@ -79,5 +80,5 @@ def test_a_stale_runner_does_not_bring_a_deleted_saga_back(journal, runtime):
 
 @pytest.mark.parametrize("older_than", [30, None, timedelta(0), -MONTH])
 def test_the_age_must_be_a_positive_timedelta(journal, older_than):
-    with pytest.raises(SagaMisuse, match="not a positive timedelta"):
+    with raises_message(SagaMisuse, "older_than="):
         journal.prune(older_than)

@@ -14,6 +14,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof.saga._journal.database import APPLICATION_ID, VERSION, open_memory
 from sagaproof.saga._journal.sqlite import SqliteJournal
@@ -207,7 +208,7 @@ def test_a_journal_is_not_carried_over_a_fork(path: Path) -> None:
     with SqliteJournal(path) as journal:
         child = fork.Process(target=_append_in_fork, args=(journal, answers))
         child.start()
-        assert "after the fork" in answers.get(timeout=60)
+        assert_message(answers.get(timeout=60), "SqliteJournal", "fork", varying=r"(?<=process )\d+")
         child.join()
         assert journal.read("a") == []
 
@@ -285,42 +286,44 @@ def _only_its_log(path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("spoil", "said"),
+    ("spoil", "named"),
     [
-        (_empty, "application_id"),
-        (_text, "file is not a database"),
-        (_other_database, "application_id"),
-        (_cut_off, "corrupt"),
-        (_scribbled_over, "corrupt"),
-        (_with_a_broken_name, "corrupt"),
-        (_of_the_future, f"version {VERSION + 1}, but this runtime supports versions up to {VERSION}"),
-        (_only_its_log, "is missing"),
+        (_empty, ["application_id"]),
+        (_text, ["file is not a database"]),
+        (_other_database, ["application_id"]),
+        (_cut_off, ["corrupt"]),
+        (_scribbled_over, ["corrupt"]),
+        (_with_a_broken_name, ["corrupt"]),
+        (_of_the_future, [VERSION + 1, VERSION]),
+        (_only_its_log, ["sagas.db-wal"]),
     ],
 )
-def test_invalid_file_is_refused_and_unchanged(path: Path, spoil: Callable[[Path], None], said: str) -> None:
+def test_invalid_file_is_refused_and_unchanged(
+    path: Path, spoil: Callable[[Path], None], named: list[str]
+) -> None:
     spoil(path)
     before = {entry.name: entry.read_bytes() for entry in path.parent.iterdir()}
     with pytest.raises(UnreadableJournal) as caught:
         SqliteJournal(path)
-    assert said in str(caught.value)
+    assert_message(str(caught.value), *named, varying=r"(database disk|malformed database)[^.]*")
     assert str(path) in str(caught.value)
     after = {entry.name: entry.read_bytes() for entry in path.parent.iterdir()}
     assert after == before
 
 
 @pytest.mark.parametrize(
-    ("statement", "said"),
+    ("statement", "named"),
     [
-        ("DELETE FROM record WHERE number = 2", "record 2 of saga 'a' is missing"),
-        ("UPDATE record SET number = 300 WHERE number = 30", "record 30 of saga 'a' is missing"),
-        ("UPDATE record SET body = '{}' WHERE number = 3", "record 3 of saga 'a' .* corrupt"),
-        ("UPDATE record SET kind = 'undone' WHERE number = 3", "record 3 .* corrupt"),
-        ("UPDATE record SET body = 'torn' WHERE number = 3", "record 3 .* corrupt"),
+        ("DELETE FROM record WHERE number = 2", ["record 2", "'a'"]),
+        ("UPDATE record SET number = 300 WHERE number = 30", ["record 30", "'a'"]),
+        ("UPDATE record SET body = '{}' WHERE number = 3", ["record 3", "'a'"]),
+        ("UPDATE record SET kind = 'undone' WHERE number = 3", ["record 3", "'a'"]),
+        ("UPDATE record SET body = 'torn' WHERE number = 3", ["record 3", "'a'"]),
     ],
 )
-def test_missing_or_altered_record_raises(path: Path, statement: str, said: str) -> None:
+def test_missing_or_altered_record_raises(path: Path, statement: str, named: list[str]) -> None:
     _spoil(_full(path), statement)
-    with SqliteJournal(path) as journal, pytest.raises(UnreadableJournal, match=said):
+    with SqliteJournal(path) as journal, raises_message(UnreadableJournal, *named):
         journal.read("a")
 
 
@@ -330,7 +333,7 @@ def test_corruption_while_open_raises(path: Path) -> None:
             file.seek(0)
             file.write(b"\xa5" * path.stat().st_size)
         journal._connection.execute("PRAGMA shrink_memory")  # what is cached is still right
-        with pytest.raises(UnreadableJournal, match=r"not read.*Restore"):
+        with raises_message(UnreadableJournal, "sagas.db"):
             journal.read("a")
 
 
@@ -349,7 +352,7 @@ def test_write_to_a_removed_file_raises(path: Path, *, is_replaced: bool) -> Non
             lambda: journal.read("a"),
             journal.open_sagas,
         ):
-            with pytest.raises(UnreadableJournal, match="removed or replaced while it was open"):
+            with raises_message(UnreadableJournal, "sagas.db"):
                 ask()
 
 
@@ -373,7 +376,7 @@ def test_write_lock_is_not_reported_as_corruption(path: Path, monkeypatch: pytes
     monkeypatch.setattr("sagaproof.saga._journal.database._WAIT_FOR_LOCK_S", 0.0)
     with SqliteJournal(path) as journal, closing(sqlite3.connect(path, isolation_level=None)) as other:
         other.execute("BEGIN IMMEDIATE")
-        with pytest.raises(JournalError, match="record 1 of saga 'a': database is locked") as caught:
+        with raises_message(JournalError, "record 1", "'a'", "database is locked") as caught:
             journal.append("a", 1, STARTED)
         assert not isinstance(caught.value, UnreadableJournal | Superseded)
         other.execute("ROLLBACK")
@@ -388,7 +391,7 @@ def test_exclusive_lock_on_open_is_not_reported_as_corruption(
     with closing(sqlite3.connect(path, isolation_level=None)) as other:
         other.execute("PRAGMA locking_mode = EXCLUSIVE")
         other.execute("BEGIN EXCLUSIVE")
-        with pytest.raises(JournalError, match="cannot be opened: database is locked") as caught:
+        with raises_message(JournalError, "database is locked") as caught:
             SqliteJournal(path)
         assert not isinstance(caught.value, UnreadableJournal)
     with SqliteJournal(path) as journal:
@@ -399,7 +402,7 @@ def test_file_without_wal_support_is_refused(path: Path, monkeypatch: pytest.Mon
     _full(path)
     in_memory = open_memory()  # keeps its mode, as does a file where no memory can be shared
     monkeypatch.setattr("sagaproof.saga._journal.database._connect", lambda _: in_memory)
-    with pytest.raises(JournalError, match="stays in mode 'memory', not WAL"):
+    with raises_message(JournalError, "'memory'", "WAL"):
         SqliteJournal(path)
 
 

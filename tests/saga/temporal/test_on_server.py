@@ -14,12 +14,15 @@ from temporalio.api.workflowservice.v1 import ResetWorkflowExecutionRequest
 from temporalio.client import WorkflowFailureError, WorkflowUpdateFailedError
 from temporalio.exceptions import CancelledError
 from temporalio.worker import Worker
+from tests.messages import assert_message, raises_message
 from tests.saga.temporal.driver import driving, until
 from tests.saga.temporal.shop import ACTIVITIES, RUNTIMES, Http
 from tests.saga.temporal.workflows import Order, Subscription
 
 from sagaproof.saga import Decision, DecisionRefused, Found, NothingToUndo, PartialEffect
 from sagaproof.saga.temporal import decide
+
+SAGA_ID = r"order:\d+:[\w-]+"
 
 pytestmark = [pytest.mark.integration, pytest.mark.asyncio]
 
@@ -126,7 +129,7 @@ async def test_response_that_cannot_travel_is_undone_by_its_reference_and_fails_
         result = await order.run("charge quote", charge=[answer], quote=[answer])
     assert result["status"] == "compensated"
     assert "omitted" in result["results"][0]
-    assert "cannot reach the workflow" in result["results"][1]
+    assert_message(result["results"][1], "NotApplied")
     assert order.service.received("refund")[0][0] == "ch_9"
 
 
@@ -134,7 +137,7 @@ async def test_response_that_cannot_travel_is_undone_by_its_reference_and_fails_
 async def test_oversized_arguments_are_refused(address, args):
     async with driving(address) as order:
         result = await order.run(*args, args=args)
-    assert "the limit on Temporal" in result["results"][0]
+    assert_message(result["results"][0], "Temporal", varying=r"\d+(?= bytes)")
     assert order.service.log == []
 
 
@@ -163,7 +166,7 @@ async def test_timed_out_attempt_is_unknown_and_is_not_repeated_without_a_key(ad
 async def test_activity_does_not_wait_for_a_worker_beyond_the_life_of_its_key(address):
     async with driving(address, activities=[]) as order:
         result = await order.run("forgetful")
-    assert "not applied: ActivityTimeout: no worker" in result["results"][0]
+    assert_message(result["results"][0], "not applied: ActivityTimeout")
 
 
 async def test_worker_without_the_activities_has_applied_nothing(address):
@@ -264,7 +267,7 @@ async def test_invalid_decisions_leave_no_trace_in_the_history(address):
             with pytest.raises(WorkflowUpdateFailedError) as caught:
                 await order.handle.execute_update("sagaproof.decide", request)
             assert text in str(caught.value.cause)
-        with pytest.raises(DecisionRefused, match="this run has no saga"):
+        with raises_message(DecisionRefused, "late:", "an-earlier-run", varying=SAGA_ID):
             await decide(order.client, f"{order.id}:an-earlier-run", Decision.retry(), by="ana")
         assert await events(order, "workflow_execution_update_accepted") == []
 
@@ -307,18 +310,23 @@ async def test_decision_may_overtake_the_desks_response(address, runtime, decisi
 async def test_unanswered_approval_times_out(address):
     async with driving(address) as order:
         result = await order.run("charge mail", runtime="impatient")
-    assert "waits for approval" in result["results"][1]
+    assert_message(result["results"][1], "mail", "approval")
     assert order.service.names == "charge desk refund"
 
 
 async def test_case_is_sent_until_the_desk_has_it_and_is_late_after_the_timeout(address, caplog):
     async with driving(address) as order:
         await order.start("mail", runtime="hasty", args={"linger": True}, mail=[DOWN], desk=[NO, "T-1"])
-        with pytest.raises(DecisionRefused, match="no longer waits"):
+        with raises_message(DecisionRefused, "late:", varying=SAGA_ID):
             await order.decide(Decision.accept("fine"))
     first, second = order.service.received("desk")
     assert first == second
-    assert caplog.text.count("could not be sent") == 1  # and not once more for each replay
+    [error] = [
+        text
+        for name, level, text in caplog.record_tuples
+        if (name, level) == ("sagaproof.saga", logging.ERROR) and "Http" in text
+    ]
+    assert_message(error, "/case", varying=SAGA_ID)  # logged once, and not again for each replay
 
 
 async def test_keys_differ_between_sagas_runs_and_reuses_of_a_workflow_id(address):

@@ -7,6 +7,7 @@ import sys
 import pytest
 from temporalio import workflow
 from temporalio.worker.workflow_sandbox import SandboxedWorkflowRunner
+from tests.messages import raises_message
 
 from sagaproof.saga import Decision, SagaMisuse, _temporal
 from sagaproof.saga.temporal import TemporalRuntime, decide
@@ -41,16 +42,19 @@ def test_bad_option(option, value):
 
 
 def test_start_outside_a_workflow():
-    with pytest.raises(SagaMisuse, match="outside a workflow"):
+    with raises_message(SagaMisuse, "@workflow.run"):
         TemporalRuntime([]).start()
 
 
 @pytest.mark.parametrize(
-    ("saga", "decision", "text"),
-    [("order-1", Decision.retry(), "not the workflow id"), ("order-1:run", "retry", "not a Decision")],
+    ("saga", "decision", "named"),
+    [
+        ("order-1", Decision.retry(), ["'order-1'", "case.saga"]),
+        ("order-1:run", "retry", ["'retry'", "Decision"]),
+    ],
 )
-def test_bad_decision_is_not_sent(saga, decision, text):
-    with pytest.raises(SagaMisuse, match=text):
+def test_bad_decision_is_not_sent(saga, decision, named):
+    with raises_message(SagaMisuse, *named):
         asyncio.run(decide(None, saga, decision, by="ana"))
 
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Called, Responded
@@ -172,7 +173,7 @@ def test_only_a_call_over_http_is_redirected(
     if on_the_wire:
         assert call(world, "keep", **KEEP) == (303, "")
     else:
-        with pytest.raises(UsageError, match="not an HTTP call"):
+        with raises_message(UsageError, "HTTP"):
             world.direct.depot.keep(**KEEP)
     assert rows(world) == on_the_wire
 
@@ -206,7 +207,7 @@ def test_both_halves_of_a_fault_are_as_its_row_says(
 
 
 @pytest.mark.parametrize("name", KINDS)
-def test_the_log_says_which_fault_was_put_and_what_was_told(
+def test_the_log_records_the_injected_fault_and_the_response(
     under: Under, call: Call, name: str, *, on_the_wire: bool
 ) -> None:
     kind = row(name, on_the_wire=on_the_wire)

@@ -11,6 +11,7 @@ from contextlib import closing
 from typing import Any
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof._checks.catalogue import checks
 from sagaproof._drivers.callable import CallableDriver
@@ -100,7 +101,7 @@ class Store:
         ("shop.send.1=crash-before", ["buy"], ["shop.buy.1"]),
     ],
 )
-def test_a_process_dies_before_or_after_a_call_and_is_told_nothing_of_it(
+def test_a_process_crashes_before_or_after_a_call_and_gets_no_response(
     run: Callable[..., History], plan: str, stands: list[str], told: list[str]
 ) -> None:
     def body(world: Any) -> None:
@@ -112,7 +113,7 @@ def test_a_process_dies_before_or_after_a_call_and_is_told_nothing_of_it(
     assert history.claim == "raised", "the claim is that of the recovery"
 
 
-def test_what_was_under_way_when_the_process_died_lands_after_the_end(run: Callable[..., History]) -> None:
+def test_a_call_in_flight_at_the_crash_lands_after_the_end(run: Callable[..., History]) -> None:
     history = run(lambda world: world.direct.shop.buy(item="tea"), lambda _: None, "shop.buy.1=crash-late")
     assert effects(history) == ["buy"]
     assert history.applied_at[0] > history.ended_at
@@ -228,7 +229,7 @@ def test_the_dead_neither_call_nor_write_nor_wait(run: Callable[..., History]) -
     assert history.events[history.ended_at].at < 60, "nor does time go on for them"
 
 
-def test_what_a_dead_process_returns_is_void(run: Callable[..., History]) -> None:
+def test_the_return_value_of_a_crashed_process_is_ignored(run: Callable[..., History]) -> None:
     def body(world: Any) -> str:
         try:
             world.direct.shop.buy(item="tea")
@@ -271,7 +272,7 @@ def test_a_background_task_of_a_dead_process_does_not_wake_up(run: Callable[...,
     assert effects(run(body, recover, "shop.buy.1=crash-before")) == []
 
 
-def test_what_a_dead_process_leaves_in_a_group_of_tasks_is_not_told_of(
+def test_tasks_that_a_crashed_process_leaves_in_a_group_are_not_reported(
     run: Callable[..., History], caplog: pytest.LogCaptureFixture
 ) -> None:
     async def buy(world: Any) -> None:
@@ -295,7 +296,7 @@ def test_what_a_dead_process_leaves_in_a_group_of_tasks_is_not_told_of(
     assert caplog.messages == []
 
 
-def test_a_recovery_with_a_loop_of_its_own_is_no_error_of_an_asynchronous_saga(
+def test_a_recovery_with_a_loop_of_its_own_is_not_an_error_of_an_asynchronous_saga(
     run: Callable[..., History],
 ) -> None:
     async def body(world: Any) -> None:
@@ -305,7 +306,7 @@ def test_a_recovery_with_a_loop_of_its_own_is_no_error_of_an_asynchronous_saga(
         with closing(asyncio.sleep(0)) as work:
             asyncio.run(work)
 
-    with pytest.raises(UsageError, match="starts an event loop"):
+    with raises_message(UsageError, "recover=", "async def"):
         run(body, recover, "shop.buy.1=crash-before")
 
 
@@ -364,7 +365,7 @@ def test_a_recovery_is_killed_as_well_and_started_again(run: Callable[..., Histo
 
 
 @pytest.mark.parametrize(("one", "other", "alike"), [(True, True, True), (True, False, False)])
-def test_how_often_a_saga_was_taken_up_in_vain_is_a_part_of_what_a_new_process_comes_upon(
+def test_the_number_of_failed_recoveries_is_part_of_the_recovered_state(
     shop: System, *, one: bool, other: bool, alike: bool
 ) -> None:
     def state(attempt: bool) -> object:
@@ -382,9 +383,7 @@ def test_how_often_a_saga_was_taken_up_in_vain_is_a_part_of_what_a_new_process_c
 
 
 @pytest.mark.parametrize(("other", "alike"), [("tea", True), ("cups", False)])
-def test_what_a_saga_keeps_beside_its_hooked_store_is_a_part_of_it_too(
-    shop: System, other: str, *, alike: bool
-) -> None:
+def test_state_beside_the_hooked_store_is_included_too(shop: System, other: str, *, alike: bool) -> None:
     def state(kept: str) -> object:
         def notes(world: Any) -> None:
             (world.path / "aside.txt").write_text(kept, encoding="utf-8")
@@ -513,7 +512,7 @@ def test_an_agent_may_decide_otherwise_after_a_restart(run: Callable[..., Histor
     assert [c.first.args["item"] for c in history.calls] == ["tea", "milk", "salt"]
 
 
-def test_calls_of_one_turn_are_all_asked_before_one_is_answered(
+def test_calls_of_one_turn_are_all_requested_before_one_returns(
     run: Callable[..., History], agent: FedDriver
 ) -> None:
     history = run(agent, None, "", Script("shopping", (CALLS,)))

@@ -15,6 +15,7 @@ from typing import Any, ClassVar
 
 import anyio
 import pytest
+from tests.messages import raises_message
 
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.world_handle import WorldHandle
@@ -72,7 +73,7 @@ def test_nothing_runs_after_the_kill_neither_finally_nor_except(run: Run) -> Non
 KNOWN: list[str] = []
 
 
-def test_what_was_kept_in_memory_is_gone(run: Run) -> None:
+def test_state_in_memory_is_lost(run: Run) -> None:
     def body(world: Any) -> None:
         KNOWN.append("order")
         world.direct.shop.buy(item="tea")
@@ -84,7 +85,7 @@ def test_what_was_kept_in_memory_is_gone(run: Run) -> None:
     assert KNOWN == [], "nor does it come into the process of the test"
 
 
-def test_files_and_databases_of_the_saga_live_on_without_a_tap(run: Run) -> None:
+def test_files_and_databases_of_the_saga_survive_without_interception(run: Run) -> None:
     """What was committed is there, what was not is rolled back, and no lock is left."""
 
     def opened(world: Any) -> sqlite3.Connection:
@@ -273,7 +274,7 @@ def test_an_event_that_a_handler_died_over_comes_to_the_next_process(
 
 
 @BOTH
-def test_a_new_process_wraps_its_callables_anew(run: Run, *, real: bool) -> None:
+def test_a_new_process_wraps_its_callables_again(run: Run, *, real: bool) -> None:
     def charge(order: str) -> str:
         return order
 
@@ -291,7 +292,7 @@ def test_a_new_process_wraps_its_callables_anew(run: Run, *, real: bool) -> None
 # What cannot travel, and what must not happen ---------------------------------------------------------------
 
 
-def test_what_cannot_be_copied_travels_by_its_text(run: Run) -> None:
+def test_an_uncopyable_value_is_transferred_as_text(run: Run) -> None:
     class Odd(Exception):
         def __init__(self, one: str, two: str) -> None:
             super().__init__(f"{one}, {two}")
@@ -347,7 +348,7 @@ def test_threads_of_the_test_are_an_error_that_names_them(run: Run) -> None:
 
 def test_without_fork_there_is_an_error_that_says_so(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr(os, "fork")
-    with pytest.raises(UsageError, match="this platform does not have"):
+    with raises_message(UsageError, "crash='real'", "fork()"):
         run(lambda _: None, lambda _: None, "shop.buy.1=crash-after")
 
 

@@ -9,6 +9,7 @@ from types import MappingProxyType
 from typing import Any
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof._run.crash.state_transfer import Placeholder, StatePickler, StateUnpickler
 from sagaproof._world.system import System
@@ -56,7 +57,7 @@ def test_a_system_of_another_world_is_copied(here: World, there: World) -> None:
     assert shop is not here.systems["shop"]
 
 
-def test_what_cannot_be_copied_leaves_its_text(here: World, there: World) -> None:
+def test_an_uncopyable_value_leaves_its_text(here: World, there: World) -> None:
     lock, nameless = threading.Lock(), lambda: None
     assert _carried([lock, nameless, 1], there, here) == [
         Placeholder(repr(lock)),
@@ -75,8 +76,8 @@ def test_a_view_of_a_mapping_is_one_again(here: World, there: World) -> None:
     assert view == {"a": (1, 2)}
 
 
-def test_what_speaks_of_systems_is_not_read_without_a_world(there: World) -> None:
-    with pytest.raises(InternalError, match="shop is unpacked without a world"):
+def test_state_that_refers_to_systems_is_not_read_without_a_world(there: World) -> None:
+    with raises_message(InternalError, "shop"):
         pickle.loads(_packed(there.systems["shop"], there))
 
 

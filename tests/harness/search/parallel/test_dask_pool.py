@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario
@@ -91,12 +92,12 @@ def _elsewhere(world: Any) -> Any:
 
 
 @pytest.mark.integration
-def test_what_no_worker_can_run_is_an_error_that_says_why(cluster: Cluster) -> None:
+def test_a_campaign_that_no_worker_can_run_is_an_error_that_says_why(cluster: Cluster) -> None:
     subject = subject_of_scenario(scenario(NAME))
     settings = Settings(faults=1, executor=cluster.url)
     unknown = explore(replace(subject, driver=CallableDriver(_elsewhere)), settings)
     assert unknown.status is Status.ERROR
-    assert "a worker of the cluster cannot load the campaign" in unknown.errors[0]
+    assert_message(unknown.errors[0], "ModuleNotFoundError", "PYTHONPATH")
     here, body = os.getpid(), scenario(NAME).body
     assert body is not None
 
