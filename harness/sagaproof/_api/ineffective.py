@@ -14,6 +14,7 @@ from sagaproof._api.explored_test import Exploration
 from sagaproof._api.options import ProjectOptions
 from sagaproof._checks.builtin.retry_budgets import RetryBudgets
 from sagaproof._checks.campaign_check import Check
+from sagaproof._checks.catalogue import TRAITS
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._model.operation import Operation
 from sagaproof._search.subject import Pattern
@@ -34,6 +35,7 @@ def require_effective_settings(
             advice="Pass recover= or redeliver= to enable crashes, or remove it.",
         )
     problems = {*map(str, Mistake), *(check.slug for check in exploration.checks)}
+    problems |= {slug for slug, traits in TRAITS.items() if traits.mistake is None}
     for problem in sorted(own.accepted_ids - problems):
         raise UsageError(
             f"accept= names {problem!r}, which is not the id of a problem",

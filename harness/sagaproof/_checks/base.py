@@ -20,7 +20,8 @@ class Traits:
 
     Attributes:
         level: The lowest level that applies it.
-        mistake: The problem that a violation is reported as.
+        mistake: The problem that a violation is reported as. With None, the check is a problem of its own,
+            like a custom check: its slug is the id, and its page supplies the fix.
         shows: How far a violation proves that mistake. `conduct` is a mistake of its own, whatever else
             went wrong in the run. A `disruption` explains all other violations of the run, and a `cause`
             explains the symptoms. For a `symptom`, or a `leftover`, which is a symptom in the fate of an
@@ -37,7 +38,7 @@ class Traits:
     """
 
     level: Literal["basic", "strict"]
-    mistake: Mistake
+    mistake: Mistake | None
     shows: Literal["conduct", "disruption", "cause", "symptom", "leftover"]
     _: KW_ONLY
     scope: Literal["saga", "run", "single"]

@@ -92,9 +92,9 @@ class _Diagnosis:
 
     def cause_of(self, slug: str) -> Cause:
         call = self._call_of(slug)
-        if slug not in TRAITS:
+        mistake = TRAITS[slug].mistake if slug in TRAITS else None
+        if mistake is None:
             return self._cause(slug, call)
-        mistake = TRAITS[slug].mistake
         is_about_leftovers = TRAITS[slug].shows == "leftover" or mistake in _ALSO_ABOUT_LEFTOVERS
         no_rollback = self._no_rollback(mistake) if is_about_leftovers else None
         if cause := no_rollback or self._disruption:
@@ -314,7 +314,7 @@ class _Diagnosis:
         if self._no_rollback(Mistake.UNHANDLED_CANCELLATION):
             slugs = [slug for slug in slugs if slug not in self._showing(Mistake.UNHANDLED_CANCELLATION)]
         slug = min(slugs, key=lambda slug: TRAITS[slug].rank, default=None)
-        return None if slug is None else self._cause(TRAITS[slug].mistake, self._call_of(slug))
+        return None if slug is None else self._cause(TRAITS[slug].mistake or slug, self._call_of(slug))
 
     @cached
     def _disruption(self) -> Cause | None:

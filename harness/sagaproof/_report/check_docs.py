@@ -60,6 +60,15 @@ def effect_of(slug: str) -> str:
     return "" if found is None else found.effect
 
 
+def fix_of(slug: str) -> str:
+    """Return the text between "The fix" and its example on the page of a check, or "" for a custom check."""
+    found = explanations().get(slug)
+    if found is None:
+        return ""
+    section = found.page.partition("## The fix")[2]
+    return " ".join(section.partition("```")[0].split())
+
+
 @cache
 def error_pages() -> dict[str, str]:
     """Return the Markdown page of each error by slug."""

@@ -8,6 +8,7 @@ from math import inf
 from sagaproof._checks.mistakes import SEVERITIES, impact_order, severity_of, title_of
 from sagaproof._model.plan import Plan
 from sagaproof._problems.advice import OPERATIONS
+from sagaproof._report.check_docs import fix_of
 from sagaproof._report.findings import finding_key, is_new
 from sagaproof._report.schema import FindingPart, OccurrencePart, ProblemPart, ScenarioPart
 from sagaproof._search.collector import example_order
@@ -71,7 +72,7 @@ def _problem(mistake: str, occurrences: Sequence[OccurrencePart]) -> ProblemPart
         severity=min((one.severity for one in own), key=SEVERITIES.index),
         locations=tuple(dict.fromkeys(locations)),
         plan=lead.example.plan,
-        fix=_fix(own),
+        fix=_fix(own) or fix_of(mistake),
         findings=tuple(sorted({key for one in occurrences for key in one.findings})),
         example=lead.example,
     )

@@ -3,6 +3,7 @@
 import json
 import re
 import runpy
+from dataclasses import replace
 from pathlib import Path
 
 import httpx
@@ -13,6 +14,7 @@ from tests.messages import assert_message
 from sagaproof import HELD, ToolError, explore, observed, violated, write
 from sagaproof._api.campaigns import campaign_of_call
 from sagaproof._api.explored_test import exploration_of
+from sagaproof._checks.catalogue import TRAITS
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._cli.explain import explanation_page
 from sagaproof._model.fault_table import FAULTS
@@ -207,3 +209,13 @@ def test_a_failed_assertion_is_not_taken_for_a_missing_compensation():
         assert world.direct.billing.issue_credit(customer="cus_7", amount=100)["amount"] == 1
 
     assert by_id(report_of(test)).keys() == {"failed-assertion"}
+
+
+def test_a_built_in_check_without_a_mistake_is_a_problem_of_its_own(monkeypatch):
+    slug = "applied-once"
+    monkeypatch.setitem(TRAITS, slug, replace(TRAITS[slug], mistake=None))
+
+    problem = by_id(report_of(support_test(faults=1, accept={slug: "known"})))[slug]
+
+    assert problem.known == "known"
+    assert f"## The fix {problem.fix} ```" in " ".join(explanation_page(slug).split())

@@ -45,7 +45,7 @@ def scenario(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_the_exit_code_tells_whether_what_is_required_was_reached(
     arguments: list[str], code: int, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert cli.main(["run", "looks", *arguments]) == code
+    assert cli.main(["run", "looks", "-v", *arguments]) == code
     assert "sometimes 1 of 2 reached; not reached: looked-twice (1/2)" in capsys.readouterr().out
 
 

@@ -40,7 +40,8 @@ def problem_card(problem: ProblemPart, *, width: int = 100, verbose: bool = True
     else:
         lines += short_trace_lines(example, width=width, room=_TRACE_LINES)
     lines += _wrapped("   result  ", example.says, width)
-    if verbose or problem.id in _NEEDS_EVIDENCE or not problem.fix:  # a custom check has no fix
+    is_diagnosed = problem.id in set(Mistake)  # otherwise the title only names a check
+    if verbose or problem.id in _NEEDS_EVIDENCE or not is_diagnosed:
         lines += _wrapped("   because ", example.because, width)
     for guess in problem.guesses:
         lines += _wrapped("   guess   ", guess, width)
@@ -61,7 +62,7 @@ def problem_card(problem: ProblemPart, *, width: int = 100, verbose: bool = True
 def details_hint(problems: Sequence[ProblemPart]) -> str:
     """Return the line below short cards, which says where the rest is."""
     hint = "More: -v"
-    built_in = [problem.id for problem in problems if problem.id in set(Mistake)]
+    built_in = [problem.id for problem in problems if problem.fix]  # a custom check has none
     if built_in:
         hint += f", or sagaproof explain {built_in[0]}"
     if any(problem.example.origin != "given" for problem in problems):
