@@ -28,7 +28,7 @@ from tests.intercept.failing_servers import ERROR_BODY, serving
 
 from sagaproof._drivers.reported_outcome import _call_of
 from sagaproof._intercept.failures import client_of, is_client
-from sagaproof._intercept.failures.table import LIBRARIES
+from sagaproof._intercept.failures.libraries import LIBRARIES
 from sagaproof._wire.messages import Failure, Response, Target
 
 TARGET = Target.call("service", "create")

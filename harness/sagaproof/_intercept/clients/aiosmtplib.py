@@ -14,7 +14,7 @@ from contextlib import ExitStack
 from types import ModuleType
 from typing import Any
 
-from sagaproof._intercept.failures.sdks import aiosmtplib_error
+from sagaproof._intercept.failures.libraries import aiosmtplib_error
 from sagaproof._intercept.interceptors import PATCHES, Handler, handler_for
 from sagaproof._intercept.mail import (
     accept_stages,

@@ -25,7 +25,7 @@ from botocore.endpoint import DEFAULT_TIMEOUT, Endpoint
 from botocore.exceptions import ClientError
 
 from sagaproof._intercept.failures.failed_call import FailedCall
-from sagaproof._intercept.failures.sdks import aws_error_body, botocore_error
+from sagaproof._intercept.failures.libraries import aws_error_body, botocore_error
 from sagaproof._intercept.forwarding import Send
 from sagaproof._intercept.interceptors import PATCHES, Handler, handler_for
 from sagaproof._intercept.tagging import tagged

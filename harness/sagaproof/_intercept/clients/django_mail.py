@@ -10,7 +10,7 @@ from types import ModuleType
 from typing import Any
 
 from sagaproof._intercept.failures.failed_call import FailedCall
-from sagaproof._intercept.failures.sdks import smtplib_error
+from sagaproof._intercept.failures.libraries import smtplib_error
 from sagaproof._intercept.interceptors import PATCHES, handler_for
 from sagaproof._intercept.mail import mail_request
 from sagaproof._intercept.tagging import tagged

@@ -8,7 +8,7 @@ from functools import partial
 from types import ModuleType
 from typing import Any
 
-from sagaproof._intercept.failures.sdks import smtplib_error
+from sagaproof._intercept.failures.libraries import smtplib_error
 from sagaproof._intercept.interceptors import PATCHES, handler_for
 from sagaproof._intercept.mail import error_on_open_connection, mail_request
 from sagaproof._wire.messages import MAIL_SEND

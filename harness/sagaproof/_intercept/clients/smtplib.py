@@ -15,7 +15,7 @@ from contextvars import ContextVar
 from types import ModuleType
 from typing import Any
 
-from sagaproof._intercept.failures.sdks import smtplib_error
+from sagaproof._intercept.failures.libraries import smtplib_error
 from sagaproof._intercept.interceptors import PATCHES, Handler, handler_for
 from sagaproof._intercept.mail import (
     accept_stages,

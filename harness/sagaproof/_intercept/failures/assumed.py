@@ -14,8 +14,8 @@ from typing import Final
 from sagaproof._intercept.direct import ToolError, connection_error
 from sagaproof._intercept.failures.construction import construct
 from sagaproof._intercept.failures.failed_call import FailedCall
+from sagaproof._intercept.failures.libraries import LIBRARIES, Library, library_of
 from sagaproof._intercept.failures.source import Handled, imports_of
-from sagaproof._intercept.failures.table import LIBRARIES, Library, library_of
 from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._wire.messages import Failure, header
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from sagaproof._intercept.failures.construction import construct
 from sagaproof._intercept.failures.failed_call import FailedCall
-from sagaproof._intercept.failures.table import Library
+from sagaproof._intercept.failures.libraries import Library
 from sagaproof._intercept.tagging import tagged
 from sagaproof._model.claim import CALL_HEADER
 from sagaproof._wire.declarations import Errors

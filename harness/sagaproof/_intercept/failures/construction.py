@@ -9,7 +9,7 @@ from types import SimpleNamespace
 from typing import Any, Final
 
 from sagaproof._intercept.failures.failed_call import FailedCall
-from sagaproof._intercept.failures.table import Library
+from sagaproof._intercept.failures.libraries import Library
 
 _STATUSES: Final = frozenset({"status", "status_code", "http_status", "http_code", "response_code"})
 _RESPONSES: Final = frozenset({"response", "resp", "http_response", "raw_response"})

@@ -9,8 +9,8 @@ from typing import Any
 
 from sagaproof._intercept.failures.assumed import Assumption
 from sagaproof._intercept.failures.client import Client
+from sagaproof._intercept.failures.libraries import library_of
 from sagaproof._intercept.failures.source import Handled, handled_around
-from sagaproof._intercept.failures.table import library_of
 
 _Subject = type | ModuleType | FunctionType | BuiltinFunctionType | None
 

@@ -1,24 +1,31 @@
-"""The exceptions of vendors' SDKs and of clients for other protocols than HTTP.
+"""How each client library reports a failure: the exceptions of SDKs, and the table of all libraries.
 
-Each function imports a library that is loaded. A protocol without statuses gets its closest equivalent: a
+Each builder imports a library that is loaded. A protocol without statuses gets its closest equivalent: a
 temporary error for 429 and 5xx, an authentication error for 401 and 403, and else a rejected command.
 """
 
 from __future__ import annotations
 
 import sys
+from collections.abc import Callable
+from functools import partial
 from importlib import import_module
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._intercept.failures.http_clients import (
     aiohttp_error,
+    aiohttp_response,
+    httpx_error,
+    httpx_response,
     requests_error,
+    requests_response,
     urllib3_error,
     urllib3_response,
     urllib_error,
+    urllib_response,
 )
-from sagaproof._wire.messages import Failure
+from sagaproof._wire.messages import Failure, Response, Target
 
 _STRIPE_ERRORS: Final = {401: "AuthenticationError", 403: "PermissionError", 429: "RateLimitError"}
 _AWS_ERRORS: Final = {
@@ -192,3 +199,59 @@ def aiosmtplib_error(failed: FailedCall) -> Any:
     if failed.status in {401, 403}:
         return errors.SMTPSenderRefused(530, failed.message, "")
     return errors.SMTPDataError(451 if _is_temporary(failed) else 554, failed.message)
+
+
+class Library(NamedTuple):
+    """A client library, whose code is in `modules` and their submodules.
+
+    `error` builds the exception for a failure. `response` builds the library's response object, if any.
+    With `returns_errors`, that object is returned for an error status too, and only a wrapper raises.
+    """
+
+    name: str
+    modules: tuple[str, ...]
+    error: Callable[[FailedCall], Exception]
+    response: Callable[[Response, Target], Any] | None = None
+    returns_errors: bool = False
+
+
+def _http(name: str, error: Callable[..., Exception], response: Callable[..., Any]) -> Library:
+    return Library(name, (name,), error, response, returns_errors=True)
+
+
+def _httpx(name: str) -> Library:
+    return _http(name, partial(httpx_error, name), partial(httpx_response, name))
+
+
+LIBRARIES: Final = (
+    Library("stripe", ("stripe",), stripe_error),
+    Library("twilio", ("twilio",), twilio_error),
+    Library("botocore", ("botocore", "boto3"), botocore_error),
+    Library("kubernetes", ("kubernetes",), kubernetes_error),
+    Library("slack_sdk", ("slack_sdk",), slack_error),
+    _http("requests", requests_error, requests_response),
+    _httpx("httpx"),
+    _httpx("httpx2"),
+    _http("aiohttp", aiohttp_error, aiohttp_response),
+    Library("urllib", ("urllib.request",), urllib_error, urllib_response),
+    _http("urllib3", urllib3_error, urllib3_response),
+    Library("pymongo", ("pymongo",), pymongo_error),
+    Library("redis", ("redis",), redis_error),
+    Library("smtplib", ("smtplib", "django.core.mail"), smtplib_error),
+    Library("aiosmtplib", ("aiosmtplib",), aiosmtplib_error),
+)
+"""A module that imports several is taken to wrap the first, so an SDK precedes the client that it uses."""
+
+_BY_MODULE: Final = {module: library for library in LIBRARIES for module in library.modules}
+
+
+def library_of(module: str) -> Library | None:
+    """Return the library that a module, or a dotted name in one, belongs to."""
+    while module and module not in _BY_MODULE:
+        module = module.rpartition(".")[0]
+    return _BY_MODULE.get(module)
+
+
+def is_client(package: str) -> bool:
+    """Whether a package, such as `redis` or `django.core.mail`, is a library of the table."""
+    return library_of(package) is not None
