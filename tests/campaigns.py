@@ -31,5 +31,9 @@ def problems(campaign):
     return {problem.id for problem in build_scenario(Outcome(campaign)).problems}
 
 
+def fixes_of(campaign):
+    return [problem.fix for problem in build_scenario(Outcome(campaign)).problems]
+
+
 def text_of(campaign):
     return failure_text(build_scenario(Outcome(campaign)))

@@ -4,7 +4,8 @@ import sqlite3
 from contextlib import closing, suppress
 
 import pytest
-from tests.campaigns import explored, problems, text_of
+from tests.campaigns import explored, fixes_of, problems, text_of
+from tests.messages import assert_any_message
 
 from sagaproof import database, explore
 
@@ -30,7 +31,7 @@ def test_commits_are_not_convergent_writes(sqlite_file, is_together):
     assert not any(note.startswith("advice") for note in explored(test).notes)
 
 
-def test_reporting_the_failure_is_no_fix_for_rows_that_are_left_behind(sqlite_file):
+def test_reporting_the_failure_is_not_a_fix_for_rows_that_are_left_behind(sqlite_file):
     @explore(systems=["billing", database(sqlite_file)], level="basic")
     def test(world):
         world.billing.add_customer("cus_7")
@@ -39,8 +40,8 @@ def test_reporting_the_failure_is_no_fix_for_rows_that_are_left_behind(sqlite_fi
 
     campaign = explored(test)
     assert problems(campaign) == {"rows-left-behind"}
-    assert "restore these rows" in words_of(campaign)
-    assert "log it at ERROR" not in words_of(campaign)
+    assert_any_message(fixes_of(campaign), "cancelled=")
+    assert "ERROR" not in words_of(campaign)
 
 
 def test_a_commit_is_never_suggested_as_best_effort(sqlite_file):
@@ -51,17 +52,16 @@ def test_a_commit_is_never_suggested_as_best_effort(sqlite_file):
 
     campaign = explored(test)
     assert problems(campaign) == {"ignored-failure"}
-    assert "After a failure of db.commit, compensate" in words_of(campaign)
-    assert "can be retried first" in words_of(campaign)
+    assert_any_message(fixes_of(campaign), "db.commit")
     assert "best_effort=" not in words_of(campaign)
     assert "recover=" not in words_of(campaign)
 
 
-def test_a_recovery_that_claims_a_missing_commit_is_told_to_check_the_rows(sqlite_file):
+def test_a_recovery_that_claims_a_missing_commit_is_advised_to_check_the_rows(sqlite_file):
     @explore(systems=[database(sqlite_file)], level="standard", recover=lambda: None)
     def test():
         take(sqlite_file)
 
-    words = words_of(explored(test, "db.commit.1=crash-before"))
-    assert "let recover= check the rows" in words
-    assert "best_effort=" not in words
+    campaign = explored(test, "db.commit.1=crash-before")
+    assert_any_message(fixes_of(campaign), "recover=")
+    assert "best_effort=" not in words_of(campaign)

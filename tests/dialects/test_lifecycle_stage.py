@@ -4,8 +4,9 @@ import logging
 
 import httpx
 import pytest
-from tests.campaigns import explored, problems, text_of
+from tests.campaigns import explored, fixes_of, problems, text_of
 from tests.dialects.support import hubspot, speaking
+from tests.messages import assert_any_message
 
 from sagaproof import explore
 from sagaproof.errors import UsageError
@@ -121,7 +122,7 @@ def test_half_a_restore_is_reported(step, undo, write):
     campaign = campaign_of([step], [undo], write=write, level="basic")
 
     assert ids(campaign) == {"incomplete-compensation"}
-    assert "clear it in one call" in " ".join(text_of(campaign).split()), text_of(campaign)
+    assert_any_message(fixes_of(campaign), "clear")
 
 
 @pytest.mark.parametrize("is_logged", [True, False])

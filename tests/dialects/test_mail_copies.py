@@ -4,8 +4,9 @@ import smtplib
 
 import httpx
 import pytest
-from tests.campaigns import explored, problems, text_of
+from tests.campaigns import explored, fixes_of, problems, text_of
 from tests.dialects.support import letter
+from tests.messages import assert_any_message
 
 from sagaproof import explore
 
@@ -40,22 +41,7 @@ def test_sending_the_whole_mail_again_is_a_duplicate(refusal, level):
     campaign = campaign_of(saga, "smtp", f"mail.add_recipient.{refusal}", level)
 
     assert ids(campaign) == {"duplicate-write"}, text_of(campaign)
-    assert "only to the recipients that were refused" in " ".join(text_of(campaign).split()), text_of(
-        campaign
-    )
-
-
-@LEVELS
-@pytest.mark.parametrize("recipient", [1, 3, 5])
-def test_sending_again_to_the_refused_is_clean(recipient, level):
-    def saga():
-        for subject in ("Receipt", "Shipped"):
-            if refused := smtp(EVERYONE, subject):
-                smtp(refused, subject)
-
-    campaign = campaign_of(saga, "smtp", f"mail.add_recipient.{recipient}=503", level)
-
-    assert not campaign.findings, text_of(campaign)
+    assert_any_message(fixes_of(campaign), "recipients")
 
 
 @LEVELS

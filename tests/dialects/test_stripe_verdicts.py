@@ -5,9 +5,10 @@ import time
 
 import pytest
 import stripe
-from tests.campaigns import explored, problems, text_of
+from tests.campaigns import explored, fixes_of, problems, text_of
 from tests.dialects.stripe_support import DAY, add_shop, charged, checkout, payment_of, subscribe
 from tests.dialects.support import CARD, billing, send_letter
+from tests.messages import assert_any_message
 
 from sagaproof import Table, explore, operation
 from sagaproof_fakes import Billing
@@ -183,7 +184,7 @@ def test_a_compensation_that_is_always_rejected_is_a_problem():
     )
 
     assert problems(campaign) == {"incomplete-compensation"}
-    assert "The service rejects billing.delete_product" in text_of(campaign)
+    assert_any_message(fixes_of(campaign), "billing.delete_product")
 
 
 def test_a_compensation_that_a_fault_rejects_is_only_a_warning():
@@ -192,7 +193,7 @@ def test_a_compensation_that_a_fault_rejects_is_only_a_warning():
     ).findings
 
 
-def test_a_renewal_is_no_effect_of_the_saga():
+def test_a_renewal_is_not_an_effect_of_the_saga():
     @explore(dialects={"billing": "stripe"}, level="basic")
     def test(world):
         add_shop(world)

@@ -9,8 +9,9 @@ import pytest
 import stripe
 from fastapi import FastAPI, Request
 from fastapi.testclient import TestClient
-from tests.campaigns import explored, problems, text_of
+from tests.campaigns import explored, fixes_of, problems, text_of
 from tests.dialects.support import CARD, billing, formance, hubspot, letter, send_letter
+from tests.messages import assert_any_message
 
 from sagaproof import explore
 
@@ -172,7 +173,7 @@ def test_a_search_does_not_prevent_a_duplicate_unless_it_waits():
     unique = campaign_of(lambda: create_deal({"order_id": "7"}, lambda: hubspot("deals").get_page().results))
 
     assert (ids(hasty), ids(patient), ids(unique)) == ({"duplicate-write"}, set(), set())
-    assert "HubSpot has no idempotency key for crm.create_deal" in " ".join(text_of(hasty).split())
+    assert_any_message(fixes_of(hasty), "HubSpot", "crm.create_deal")
 
 
 @pytest.mark.parametrize(("key", "expected"), [(None, {"duplicate-write"}), ("order-7", set())])

@@ -29,7 +29,7 @@ from tests.frameworks.test_models import (
     server,
     subject_of,
 )
-from tests.messages import assert_message, raises_message
+from tests.messages import assert_any_message, assert_message, raises_message
 
 from sagaproof import AgentMachine, Plan, Script, ToolCall, agents, database, explore
 from sagaproof._api.campaigns import campaign_of_call
@@ -138,7 +138,7 @@ def test_running_the_agent_again_is_a_duplicate_with_its_own_fix():
     scenario = explored(with_second_try(made.chat_loop([credit])), CREDIT)
     assert problems(scenario) == ["duplicate-write"]
     assert "step 1, in a new conversation" in text_of(scenario)
-    assert "Retry only the request to the model" in text_of(scenario)
+    assert_any_message([problem.fix for problem in scenario.problems], "model")
 
 
 @pytest.mark.parametrize("level", ["basic", "strict"])

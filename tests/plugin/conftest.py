@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Self
 
 import pytest
+from tests.messages import assert_message
 
 # Nested runs in this process find these loaded, instead of loading them anew each time.
 import sagaproof._cli.main
@@ -111,6 +112,14 @@ class Ran:
     def says(self, *texts: str) -> Self:
         for text in texts:
             assert text in self.output + self.errors, f"{text!r} is not in\n{self.output}{self.errors}"
+        return self
+
+    def reports_error(self, *values: str, varying: str | None = None) -> Self:
+        """Apply `assert_message` to the first usage, collection or harness error that was printed."""
+        printed = f"{self.errors}\n{self.output}"
+        error = re.search(r"^(?:ERROR|E +sagaproof\.errors\.\w+|harness error): (.+)", printed, re.MULTILINE)
+        assert error, printed
+        assert_message(error[1].replace(str(self.folder), "<project>"), *values, varying=varying)
         return self
 
     def does_not_say(self, *texts: str) -> Self:

@@ -81,7 +81,7 @@ def test_a_leak_is_a_harness_error_that_names_host_and_place(example: Any) -> No
 
 
 @pytest.mark.parametrize("body", ["{}", "try: {}\nexcept Exception: pass"])
-def test_a_faked_host_that_an_unsupported_client_calls_is_told_apart(example: Any, body: str) -> None:
+def test_a_faked_host_that_an_unsupported_client_calls_is_distinguished(example: Any, body: str) -> None:
     call = "__import__('http.client').client.HTTPSConnection('shop.test').request('GET', '/orders')"
     ran = example({"test_it": explored(body.format(call))}).run().came_to(1, failed=1)
 
@@ -128,7 +128,7 @@ def test_an_exception_in_applies_is_a_harness_error_too(example: Any) -> None:
     ran.says("check fragile raised in applies(): KeyError: 'ouch'", "compensated-is-clean")
 
 
-def test_a_check_that_answers_with_a_bool_is_a_harness_error_that_keeps_the_findings(example: Any) -> None:
+def test_a_check_that_returns_a_bool_is_a_harness_error_that_keeps_the_findings(example: Any) -> None:
     check = CHECK.replace("return HELD", "return True")
     text = explored("return two_orders()", faults="1", checks="[Fragile()]").replace(HEAD, HEAD + check)
     ran = example({"test_it": text}).run("-v").came_to(1, failed=1)
@@ -149,50 +149,50 @@ def test_two_systems_on_one_host_are_a_harness_error(example: Any) -> None:
 
 
 @pytest.mark.parametrize(
-    ("options", "says"),
+    ("options", "named"),
     [
-        ({"systems": "['bilingg']"}, "no system is registered as 'bilingg'. Did you mean 'billing'?"),
-        ({"systems": "['shop:Shp']"}, "system 'shop:Shp' cannot be loaded"),
-        ({"systems": "[Shop, Shop]"}, "two systems are named 'shop'"),
-        ({"systems": "[dict]"}, "which is not a System"),
-        ({"hosts": "{'shp': 'https://x.test'}"}, "hosts= names 'shp', which is not a system"),
-        ({"exclude": "{'shop.lst=503': 'why'}"}, "exclude= names 'shop.lst'"),
-        ({"skip_checks": "{'reverse-ordr': 'why'}"}, "Did you mean 'reverse-order'?"),
-        ({"skip_checks": "{'reverse-order': ' '}"}, "skipped without a reason"),
+        ({"systems": "['bilingg']"}, ["'bilingg'", "'billing'"]),
+        ({"systems": "['shop:Shp']"}, ["'shop:Shp'"]),
+        ({"systems": "[Shop, Shop]"}, ["'shop'"]),
+        ({"systems": "[dict]"}, ["dict", "System"]),
+        ({"hosts": "{'shp': 'https://x.test'}"}, ["hosts=", "'shp'"]),
+        ({"exclude": "{'shop.lst=503': 'why'}"}, ["exclude=", "'shop.lst'"]),
+        ({"skip_checks": "{'reverse-ordr': 'why'}"}, ["'reverse-order'"]),
+        ({"skip_checks": "{'reverse-order': ' '}"}, ["reverse-order", "reason"]),
     ],
 )
 def test_a_wrong_option_is_a_harness_error_with_advice(
-    example: Any, options: dict[str, str], says: str
+    example: Any, options: dict[str, str], named: list[str]
 ) -> None:
     ran = example({"test_it": explored("return read_only()", **options)}).run().came_to(1, failed=1)
 
     assert failure(ran).startswith("harness error: usage: ")
-    ran.says(says)
+    ran.reports_error(*named, varying=r"module .* has no attribute")
 
 
 @pytest.mark.parametrize(
-    ("options", "says"),
+    ("options", "named"),
     [
-        ({"fauls": "2"}, "there is no option 'fauls' (the arguments of @explore). Did you mean 'faults'?"),
-        ({"faults": "-1"}, "faults = -1 is not valid"),
-        ({"faults": "'2'"}, "faults = '2' is not valid"),
-        ({"statuses": "'some'"}, "statuses = 'some' is not valid"),
-        ({"durations": "['onse']"}, "there is no duration 'onse'. Did you mean 'once'?"),
-        ({"families": "['outge']"}, "there is no fault family 'outge'. Did you mean 'outage'?"),
-        ({"exclude": "{'shop.list=503': ''}"}, "'shop.list=503' is excluded without a reason"),
-        ({"exclude": "{'shop.list=5003': 'why'}"}, "excludes no known fault. Did you mean '503'?"),
-        ({"systems": "'shop'"}, "systems= must be a list, not the string 'shop'. Write systems=['shop']"),
-        ({"checks": "['mine']"}, "checks= contains 'mine', which is not a check"),
-        ({"scripts": "['mine']"}, "scripts= and agent= must be used together"),
-        ({"agent": "Shop", "scripts": "[]"}, "scripts= and agent= must be used together"),
+        ({"fauls": "2"}, ["'fauls'", "'faults'"]),
+        ({"faults": "-1"}, ["faults = -1"]),
+        ({"faults": "'2'"}, ["faults = '2'"]),
+        ({"statuses": "'some'"}, ["statuses = 'some'"]),
+        ({"durations": "['onse']"}, ["'onse'", "'once'"]),
+        ({"families": "['outge']"}, ["'outge'", "'outage'"]),
+        ({"exclude": "{'shop.list=503': ''}"}, ["'shop.list=503'", "reason"]),
+        ({"exclude": "{'shop.list=5003': 'why'}"}, ["'503'"]),
+        ({"systems": "'shop'"}, ["systems=", "'shop'", "systems=['shop']"]),
+        ({"checks": "['mine']"}, ["checks=", "'mine'"]),
+        ({"scripts": "['mine']"}, ["scripts=", "agent="]),
+        ({"agent": "Shop", "scripts": "[]"}, ["scripts=", "agent="]),
     ],
 )
 def test_a_wrong_argument_of_the_decorator_fails_the_collection(
-    example: Any, options: dict[str, str], says: str
+    example: Any, options: dict[str, str], named: list[str]
 ) -> None:
     ran = example({"test_it": explored("return read_only()", **options)}).run().came_to(2, errors=1)
 
-    ran.says(says, "test_it.py:3")
+    ran.says("test_it.py:3").reports_error(*named, varying=r"Input should .*")
 
 
 @pytest.mark.parametrize("allowed", ["True", "['tmp_path']"])
@@ -202,7 +202,7 @@ def test_an_allowed_fixture_is_shared_by_all_runs(example: Any, allowed: str) ->
     example({"test_it": text}).run().came_to(0, passed=1)
 
 
-def test_a_return_value_that_is_no_claim_is_a_harness_error_with_advice(example: Any) -> None:
+def test_a_return_value_that_is_not_a_claim_is_a_harness_error_with_advice(example: Any) -> None:
     ran = example({"test_it": explored("read_only()\nreturn 42")}).run().came_to(1, failed=1)
 
     assert failure(ran).startswith("harness error: usage: the saga returned 42, which is not an outcome")

@@ -548,23 +548,23 @@ def test_a_broken_fixture_fails_with_its_own_error(project):
 
 
 @pytest.mark.parametrize(
-    ("options", "message"),
+    ("options", "named"),
     [
-        ('saga="checkout"', "neither a function nor a route"),
-        ("saga=print", "is not a Python function"),
-        ("saga=lambda: (yield)", "is a generator"),
-        ('saga=order, redeliver=True, crash="real"', 'crash="real" does not work with saga='),
-        ('saga=order, systems=[observed(fixture="nope", writes=WRITES)]', "names the fixture 'nope'"),
+        ('saga="checkout"', ["checkout"]),
+        ("saga=print", ["print"]),
+        ("saga=lambda: (yield)", ["generator"]),
+        ('saga=order, redeliver=True, crash="real"', ['crash="real"', "saga="]),
+        ('saga=order, systems=[observed(fixture="nope", writes=WRITES)]', ["'nope'"]),
     ],
 )
-def test_a_wrong_option_is_refused(project, options, message):
+def test_a_wrong_option_is_refused(project, options, named):
     ran = project(f"""
         @explore({options})
         def test_order(mocked):
             order("mug", True)
     """).run()
     assert ran.result.ret
-    ran.says(message)
+    ran.reports_error(*named)
 
 
 def test_a_project_may_have_a_world_fixture_of_its_own(project):

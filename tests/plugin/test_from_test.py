@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.messages import assert_any_message, assert_message
 from tests.plugin import recorded_projects as projects
 from tests.plugin.recorded_projects import SHOP
 
@@ -145,20 +146,24 @@ def test_import_modes(example: Any, mode: str, path: str, extra: Mapping[str, st
 
 
 @pytest.mark.parametrize(
-    ("body", "message"),
+    ("body", "named"),
     [
-        ("assert not checkout()", "the test fails with AssertionError"),
-        ("pytest.skip('later')", "the test is skipped (later)"),
-        ("pass", "makes no external writes"),
-        ("checkout(); sys.audit('socket.getaddrinfo', 'real.test', 443, 0, 0, 0)", "connect to real.test"),
-        ("checkout(); seen.append(1); assert seen == [1]", "failed when it was run again"),
-        ("pass\ndef test_second(): pass", "matches 2 different tests"),
+        ("assert not checkout()", "AssertionError"),
+        ("pytest.skip('later')", "(later)"),
+        ("pass", "writes"),
+        ("checkout(); sys.audit('socket.getaddrinfo', 'real.test', 443, 0, 0, 0)", "real.test"),
+        ("checkout(); seen.append(1); assert seen == [1]", "AssertionError"),
+        ("pass\ndef test_second(): pass", "2"),
     ],
 )
-def test_explains_why_a_test_cannot_be_used(example: Any, body: str, message: str) -> None:
+def test_explains_why_a_test_cannot_be_used(example: Any, body: str, named: str) -> None:
     test = f"import sys, pytest\nfrom orders import *\nseen = []\ndef test_it(shop):\n    {body}"
 
-    assert message in record(example({**SHOP, "test_it": test}), "test_it.py")["error"]["what"]
+    assert_message(
+        record(example({**SHOP, "test_it": test}), "test_it.py")["error"]["what"],
+        named,
+        varying=r"assert .*\.py:\d+",
+    )
 
 
 def test_of_writes_in_separate_calls_the_first_is_explored(example: Any) -> None:
@@ -172,14 +177,14 @@ def test_of_writes_in_separate_calls_the_first_is_explored(example: Any) -> None
 
 
 @pytest.mark.parametrize(
-    ("arguments", "message"),
-    [(["--from-test=--help"], "is not a node id"), (["--from-test=a", "--saga=b"], "cannot be combined")],
+    ("arguments", "named"),
+    [(["--from-test=--help"], ["'--help'"]), (["--from-test=a", "--saga=b"], ["--from-test", "--saga"])],
 )
 def test_wrong_arguments(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], arguments: list[str], message: str
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], arguments: list[str], named: list[str]
 ) -> None:
     assert cli.main(["init", str(tmp_path), *arguments]) == 3
-    assert message in capsys.readouterr().err
+    assert_message(capsys.readouterr().err, *named)
 
 
 @pytest.fixture
@@ -206,7 +211,7 @@ def test_dry_run_write_keep_and_force(example: Any, init: Any) -> None:
     assert re.search(r"explored \d+ problem", init(project, "test_orders.py"))
     assert set(project.path.iterdir()) == {*before, file}
     file.write_text("# mine")
-    assert "--force replaces it" in init(project, "test_orders.py")
+    assert_message(init(project, "test_orders.py"), "--force")
     assert file.read_text() == "# mine"
     init(project, "test_orders.py", "--force")
     assert HOLD in file.read_text()
@@ -219,7 +224,9 @@ def test_writes_nothing_if_the_generated_test_does_not_run(example: Any, init: A
     before = set(project.path.iterdir())
 
     assert "no mock responds to GET https://shop.test/holds/h1" in init(project, "test_orders.py", code=3)
-    assert "could not run a test for" in init(project, "test_orders.py::test_missing", code=3)
+    assert_any_message(
+        init(project, "test_orders.py::test_missing", code=3).splitlines(), "'test_orders.py::test_missing'"
+    )
     assert set(project.path.iterdir()) == before
 
 

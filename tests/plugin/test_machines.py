@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 import sagaproof._api.agent_machine  # noqa: F401  # a nested run would unload half of Hypothesis afterwards
 from sagaproof._cli.main import main
@@ -28,7 +29,7 @@ TESTS = """
 
 
 @pytest.mark.integration
-def test_a_finding_is_told_and_kept_as_a_test_that_fails(example: Callable[..., Any]) -> None:
+def test_a_finding_is_reported_and_kept_as_a_test_that_fails(example: Callable[..., Any]) -> None:
     made = example({"test_it": TESTS})
     ran = made.run("-n1", "--saga-keep=test_kept.py", "--saga-report=out", "--hypothesis-seed=1", apart=True)
     ran.came_to(1, failed=1).shows(r"A05  \d+ examples in \d+ runs: \d problem", r"\d tests kept")
@@ -68,7 +69,7 @@ LOST = """
 
 
 @pytest.mark.integration
-def test_a_host_that_nobody_answers_is_told_in_a_line_and_can_be_named(example: Callable[..., Any]) -> None:
+def test_an_unserved_host_is_reported_in_a_line_and_can_be_named(example: Callable[..., Any]) -> None:
     ran = example({"test_it": LOST.replace("HOSTS", "")}).run("-p", "no:cov", apart=True).came_to(1, failed=1)
 
     ran.says("harness error: leak: a connection to pay.acme.example:443 was blocked")
@@ -282,7 +283,7 @@ def test_a_machine_that_tests_nothing_is_not_reported_as_clean(example):
     ran = desk(example, {**BASIC, "exclude": {"*=*": "none"}}).run("--saga-report=out").came_to(1, failed=1)
     scenario = scenario_of(ran)
     assert scenario.status == "incomplete"
-    assert "no fault was injected" in scenario.incomplete[0]
+    assert_message(scenario.incomplete[0], "VacuousMachine")
 
 
 def test_a_machine_whose_failure_the_test_catches_is_not_reported_as_clean(example):

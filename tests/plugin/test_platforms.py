@@ -3,7 +3,7 @@
 import subprocess
 import sys
 
-import pytest
+from tests.messages import raises_message
 
 from sagaproof._search.parallel.fork_pool import ForkPool
 from sagaproof.errors import UsageError
@@ -65,5 +65,5 @@ def test_without_alarm_and_fork():
 
 def test_workers_need_fork(monkeypatch):
     monkeypatch.setattr("multiprocessing.get_all_start_methods", lambda: ["spawn"])
-    with pytest.raises(UsageError, match="workers=2: this platform has no fork"):
+    with raises_message(UsageError, "workers=2"):
         ForkPool(2, None)

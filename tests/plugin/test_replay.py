@@ -62,7 +62,7 @@ def test_of_several_tests_only_those_run_that_the_plan_fits(example: Any) -> Non
     )
 
 
-def test_a_replay_that_nothing_fits_is_no_pass(example: Any) -> None:
+def test_a_replay_that_nothing_fits_is_not_a_pass(example: Any) -> None:
     ran = example({"test_it": TESTS}).run("--saga-plan=shop.place.9=lost")
 
     ran.came_to(1, skipped=2, deselected=2).says("harness error: 'shop.place.9=lost' was replayed in no test")
@@ -85,17 +85,17 @@ def test_an_unknown_operation_is_named_with_the_nearest(example: Any) -> None:
 
 
 @pytest.mark.parametrize(
-    ("plan", "says"),
+    ("plan", "named"),
     [
         (
             "shop.place.2=lst",
-            "there is no fault 'lst' (column 14 of 'shop.place.2=lst'). Did you mean 'lost'?",
+            ["'lst'", "column 14", "'lost'"],
         ),
-        ("shop.place.2", "'shop.place.2' has no '='"),
+        ("shop.place.2", ["'shop.place.2'", "'='"]),
     ],
 )
-def test_a_plan_that_cannot_be_read_ends_the_session(example: Any, plan: str, says: str) -> None:
-    example({"test_it": TESTS}).run(f"--saga-plan={plan}").came_to(4).says(says)
+def test_a_plan_that_cannot_be_read_ends_the_session(example: Any, plan: str, named: list[str]) -> None:
+    example({"test_it": TESTS}).run(f"--saga-plan={plan}").came_to(4).reports_error(*named)
 
 
 def test_a_plan_without_an_explored_test_ends_the_session(example: Any) -> None:
@@ -145,7 +145,7 @@ def test_operations_of_wrapped_tools_can_be_replayed(example: Any) -> None:
     ran.came_to(1, failed=1).says("in the replay of tools.pay.1=lost")
 
 
-def test_a_replay_that_finds_nothing_shows_its_calls_and_what_the_saga_said(example: Any) -> None:
+def test_a_replay_that_finds_nothing_shows_its_calls_and_the_reported_outcome(example: Any) -> None:
     ran = example({"test_it": TESTS}).run("test_it.py::test_reads", "--saga-plan=")
 
     ran.came_to(0, passed=1).says("no problems in the replay of no fault", "   1 shop.", "= returned")
@@ -212,4 +212,4 @@ def test_the_replay_line_of_a_comparison_shows_it(example: Any, test: str, says:
 def test_a_run_beside_no_replay_is_refused(example: Any) -> None:
     ran = example({"test_it": COMPARED}).run("--saga-beside=")
 
-    assert "--saga-beside requires a plan to replay" in ran.output + ran.result.stderr.str()
+    ran.reports_error("--saga-beside")

@@ -53,20 +53,21 @@ def test_hosts_of_the_project_are_used(example: Any) -> None:
 
 
 @pytest.mark.parametrize(
-    ("toml", "says"),
+    ("toml", "named"),
     [
-        ("fault = 2", "there is no option 'fault' ([tool.sagaproof] in "),
-        ("fault = 2", "Did you mean 'faults'?"),
-        ("faults = 'two'", "faults = 'two' is not valid"),
-        ("durations = ['onse']", "there is no duration 'onse'. Did you mean 'once'?"),
-        ("exclude = {'mail.send=503' = ''}", "is excluded without a reason"),
+        ("fault = 2", ["'fault'", "[tool.sagaproof]", "'faults'"]),
+        ("faults = 'two'", ["faults = 'two'"]),
+        ("durations = ['onse']", ["'onse'", "'once'"]),
+        ("exclude = {'mail.send=503' = ''}", ["'mail.send=503'", "reason"]),
     ],
 )
-def test_a_slip_in_pyproject_ends_the_session_before_any_test(example: Any, toml: str, says: str) -> None:
-    example(project(toml)).run().came_to(4).says("ERROR: ", says)
+def test_a_mistake_in_pyproject_ends_the_session_before_any_test(
+    example: Any, toml: str, named: list[str]
+) -> None:
+    example(project(toml)).run().came_to(4).says("ERROR: ").reports_error(*named, varying=r"Input should .*")
 
 
-def test_a_slip_in_pyproject_does_not_touch_a_session_without_sagaproof(example: Any) -> None:
+def test_a_mistake_in_pyproject_does_not_affect_a_session_without_sagaproof(example: Any) -> None:
     files = project("fault = 2")
     files["test_it"] = "def test_it(): pass\n"
 
@@ -74,28 +75,26 @@ def test_a_slip_in_pyproject_does_not_touch_a_session_without_sagaproof(example:
 
 
 @pytest.mark.parametrize(
-    ("argument", "says"),
+    ("argument", "named"),
     [
-        ("--saga-faults=-1", "faults = -1 is not valid"),
-        ("--saga-statuses=some", "statuses = 'some' is not valid"),
-        ("--saga-durations=once,al", "there is no duration 'al'. Did you mean 'all'?"),
-        ("--saga-runs=0", "runs = 0 is not valid"),
-        ("--saga-seconds=0", "seconds = 0.0 is not valid"),
-        ("--saga-plan=shop.list=503", "'shop.list' is not a point"),
+        ("--saga-faults=-1", ["faults = -1"]),
+        ("--saga-statuses=some", ["statuses = 'some'"]),
+        ("--saga-durations=once,al", ["'al'", "'all'"]),
+        ("--saga-runs=0", ["runs = 0"]),
+        ("--saga-seconds=0", ["seconds = 0.0"]),
+        ("--saga-plan=shop.list=503", ["'shop.list'"]),
     ],
 )
-def test_a_slip_on_the_command_line_ends_the_session_before_any_test(
-    example: Any, argument: str, says: str
+def test_a_mistake_on_the_command_line_ends_the_session_before_any_test(
+    example: Any, argument: str, named: list[str]
 ) -> None:
-    example(project("")).run(argument).came_to(4).says(says)
+    example(project("")).run(argument).came_to(4).reports_error(*named, varying=r"Input should .*")
 
 
 @pytest.mark.parametrize(
     ("argument", "compare"), [("--saga-durations=once", "fewer"), ("--saga-statuses=all", "more")]
 )
-def test_what_the_command_line_narrows_or_widens_shows_in_the_number_of_runs(
-    example: Any, argument: str, compare: str
-) -> None:
+def test_command_line_options_change_the_number_of_runs(example: Any, argument: str, compare: str) -> None:
     made = example(project("faults = 1"))
     usual, asked = (_runs(made.run(*arguments).came_to(0, passed=1)) for arguments in ([], [argument]))
 

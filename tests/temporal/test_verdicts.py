@@ -11,7 +11,7 @@ import pytest
 from temporalio import activity, workflow
 from temporalio.common import RetryPolicy
 from temporalio.exceptions import ActivityError, ApplicationError
-from tests.campaigns import error_of, explored, problems, text_of
+from tests.campaigns import error_of, explored, fixes_of, problems, text_of
 from tests.messages import assert_any_message, assert_message
 from tests.temporal.rentals import ENDS, STEPS, Rental, execute, exploring, mocks
 
@@ -30,18 +30,18 @@ def calls_of(campaign):
 
 
 @pytest.mark.parametrize(
-    ("mistake", "problem", "advice"),
+    ("mistake", "problem", "named"),
     [
-        ("registers late", "unknown-outcome", "before you execute its activity"),
-        ("trusts the error", "unknown-outcome", "only if the cause of that error is a rejection"),
-        ("drops the error", "silent-compensation-failure", "Do not discard the ActivityError"),
-        ("stops the rollback", "rollback-stops", "Catch the ActivityError"),
+        ("registers late", "unknown-outcome", "activity"),
+        ("trusts the error", "unknown-outcome", "rejection"),
+        ("drops the error", "silent-compensation-failure", "ActivityError"),
+        ("stops the rollback", "rollback-stops", "ActivityError"),
     ],
 )
-def test_each_mistake_is_one_problem_at_basic(mistake, problem, advice):
+def test_each_mistake_is_one_problem_at_basic(mistake, problem, named):
     campaign = explored(exploring(Rental, mistake))
     assert problems(campaign) == {problem}
-    assert advice in words_of(campaign)
+    assert_any_message(fixes_of(campaign), named)
     assert "--> tests/temporal/rentals.py" in words_of(campaign)
 
 

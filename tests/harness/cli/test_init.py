@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof._cli import main as cli
 
@@ -182,7 +183,7 @@ def test_saga_option_selects_one_function(repository: Repository, name: str) -> 
 def test_unknown_saga_is_an_error(repository: Repository, name: str, meant: str) -> None:
     repository.add({"money.py": REFUND}).init("--saga", name, code=3)
 
-    assert f"there is no function '{name}'. Did you mean '{meant}'?" in repository.errors
+    assert_message(repository.errors, f"'{name}'", f"'{meant}'")
     assert set(repository.all()) == {"money.py"}
 
 
@@ -224,7 +225,7 @@ def test_second_call_changes_nothing(repository: Repository) -> None:
     said = repository.init()
 
     assert "wrote" not in said
-    assert f"kept     tests/{EXAMPLE} (--force replaces it)" in said
+    assert_any_message(said.splitlines(), f"tests/{EXAMPLE}", "--force")
     assert repository.all() == before
 
 
@@ -279,26 +280,26 @@ def test_dry_run_prints_the_files_and_writes_nothing(repository: Repository) -> 
 
 
 @pytest.mark.parametrize(
-    ("files", "says"),
+    ("files", "named"),
     [
-        ({"pyproject.toml": "[tool\n"}, "pyproject.toml cannot be read: "),
-        ({"pyproject.toml": b"# caf\xe9\n"}, "pyproject.toml cannot be read: "),
-        ({"pyproject.toml": "tool = { x = 1 }\n"}, "nothing can be added to "),
+        ({"pyproject.toml": "[tool\n"}, "pyproject.toml"),
+        ({"pyproject.toml": b"# caf\xe9\n"}, "pyproject.toml"),
+        ({"pyproject.toml": "tool = { x = 1 }\n"}, "pyproject.toml"),
         (
             {"pyproject.toml": "[project]\n", "src/a.py": REFUND, "pytest.ini": "[pytest\n"},
-            "pytest.ini cannot be",
+            "pytest.ini",
         ),
     ],
     ids=["broken toml", "not utf-8", "a table that takes no more", "broken ini"],
 )
 def test_settings_that_cannot_be_read_are_an_error_and_nothing_is_written(
-    repository: Repository, files: dict[str, str | bytes], says: str
+    repository: Repository, files: dict[str, str | bytes], named: str
 ) -> None:
     before = repository.add(files).all()
 
     repository.init("--saga", "refund", code=3)
 
-    assert says in repository.errors
+    assert_message(repository.errors, named, varying=r"(?s)Expected .*\)|File contains.*'")
     assert repository.all() == before
 
 
@@ -314,10 +315,10 @@ def test_a_folder_that_takes_no_files_is_an_error_and_nothing_is_changed(
     monkeypatch.setattr(Path, "replace", refuse)
     repository.init(code=3)
 
-    assert "cannot be written: Permission denied. Make its folder writable" in repository.errors
+    assert_message(repository.errors, "Permission denied")
     assert repository.all() == before
 
 
 def test_a_folder_that_is_not_there_is_an_error(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(["init", str(tmp_path / "gone")]) == 3
-    assert "there is no folder" in capsys.readouterr().err
+    assert_message(capsys.readouterr().err, "gone")

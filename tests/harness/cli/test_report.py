@@ -8,6 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof._cli import main as cli
 from sagaproof._report import json_file
@@ -60,7 +61,7 @@ def test_the_exit_code_is_that_of_the_whole(write: Write, capsys: pytest.Capture
     half = scenario("a", shard=ShardPart(parts=(1,), of=3))
     other = scenario("a", shard=ShardPart(parts=(2,), of=3))
     assert run("--merge", write("1.json", half), write("2.json", other)) == 2
-    assert "shard 3 of 3 is missing" in capsys.readouterr().out
+    assert_any_message(capsys.readouterr().out.splitlines(), "shard 3")
 
 
 def test_conflicts_are_printed(write: Write, capsys: pytest.CaptureFixture[str]) -> None:
@@ -84,48 +85,48 @@ def test_one_report_is_shown(write: Write, capsys: pytest.CaptureFixture[str]) -
 
 
 @pytest.mark.parametrize(
-    ("arguments", "says"),
+    ("arguments", "named"),
     [
-        ((), "got 0 files"),
-        (("1.json", "1.json"), "Pass --merge or --diff"),
-        (("--diff", "1.json"), "two files, the older first"),
-        (("--merge", "--diff", "1.json", "1.json"), "cannot be combined"),
-        (("--merge", "nowhere.json"), "cannot be read: No such file"),
+        ((), ["0 files"]),
+        (("1.json", "1.json"), ["--merge", "--diff"]),
+        (("--diff", "1.json"), ["1 file"]),
+        (("--merge", "--diff", "1.json", "1.json"), ["--merge", "--diff"]),
+        (("--merge", "nowhere.json"), ["nowhere.json", "No such file"]),
     ],
 )
-def test_wrong_use_is_told(
+def test_wrong_use_is_reported(
     write: Write,
     tmp_path: Path,
     capsys: pytest.CaptureFixture[str],
     arguments: tuple[str, ...],
-    says: str,
+    named: list[str],
 ) -> None:
     write("1.json", scenario())
     given = [str(tmp_path / one) if one.endswith(".json") else one for one in arguments]
     assert run(*given) == 3
-    assert says in capsys.readouterr().err
+    assert_message(capsys.readouterr().err, *named)
 
 
 @pytest.mark.parametrize(
-    ("text", "says"),
+    ("text", "named"),
     [
-        ("{", "is truncated at line 1"),
-        ("<testsuites/>", "not a sagaproof report: it is not JSON"),
-        ("\udcff", "it is not valid UTF-8 text"),
-        ('{"schema": "sagaproof-report/1"}', "Generate the report again"),
-        ('{"schema": "sagaproof-report/99"}', "Read it with a newer sagaproof"),
-        ('{"schema": "other/1"}', "not a sagaproof report: its schema is 'other/1'"),
+        ("{", "line 1"),
+        ("<testsuites/>", "JSON"),
+        ("\udcff", "UTF-8"),
+        ('{"schema": "sagaproof-report/1"}', "'sagaproof-report/1'"),
+        ('{"schema": "sagaproof-report/99"}', "'sagaproof-report/99'"),
+        ('{"schema": "other/1"}', "'other/1'"),
         ('{"schema": "sagaproof-report/2", "scenarios": [{}]}', "scenarios.0.name"),
     ],
 )
 def test_a_damaged_or_unknown_file_is_named_and_nothing_is_written(
-    write: Write, tmp_path: Path, capsys: pytest.CaptureFixture[str], text: str, says: str
+    write: Write, tmp_path: Path, capsys: pytest.CaptureFixture[str], text: str, named: str
 ) -> None:
     bad, out = tmp_path / "bad.json", tmp_path / "out.json"
     bad.write_bytes(os.fsencode(text))
     assert run("--merge", write("1.json", scenario()), str(bad), "-o", str(out)) == 3
     said = capsys.readouterr().err
-    assert says in said
+    assert_message(said, named, varying=r"Field required")
     assert "bad.json" in said
     assert not out.exists()
 
@@ -141,4 +142,4 @@ def test_the_schema_that_is_published_is_the_one_that_is_printed(capsys: pytest.
 
 def test_a_shard_is_named_on_the_command_line(capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(["run", "order-by-hand", "--shard", "3"]) == 3
-    assert "3/10 is the third of ten" in capsys.readouterr().err
+    assert_message(capsys.readouterr().err, "3/10")

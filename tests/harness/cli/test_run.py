@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from tests.harness.cli.till import FED, ONE, RIGHT, WRONG, Register, sell_two
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof import Scenario, World
 from sagaproof._cli import main as cli
@@ -49,7 +50,8 @@ def test_json_of_wrong_use_is_one_object_too(register: Register, capsys: pytest.
 
     assert cli.main(["run", "till-rigth", "--json"]) == 3
     problems = json.loads(capsys.readouterr().out)["problems"]
-    assert problems == ["there is no scenario 'till-rigth'. Did you mean 'till-right'?"]
+    [message] = problems
+    assert_message(message, "'till-rigth'", "'till-right'")
 
 
 @pytest.mark.parametrize(
@@ -82,7 +84,7 @@ def test_a_budget_that_is_used_up_ends_with_2(register: Register, capsys: pytest
     register(RIGHT)
 
     assert cli.main(["run", "--runs", "3"]) == 2
-    assert "plans were skipped" in capsys.readouterr().out
+    assert_any_message(capsys.readouterr().out.splitlines(), "skipped")
 
 
 def test_accepted_findings_are_expected_from_then_on(register: Register, tmp_path: Path) -> None:
@@ -155,11 +157,11 @@ def test_an_interruption_keeps_what_was_found_and_runs_no_more(
     assert "completed-is-complete" in out or "no-silent-residue" in out
 
 
-def test_nothing_registered_is_no_pass(register: Register, capsys: pytest.CaptureFixture[str]) -> None:
+def test_nothing_registered_is_not_a_pass(register: Register, capsys: pytest.CaptureFixture[str]) -> None:
     register()
 
     assert cli.main(["run"]) == 3
-    assert "no scenario is registered" in capsys.readouterr().err
+    assert_message(capsys.readouterr().err, "scenario")
 
 
 BROKEN = {
@@ -212,12 +214,14 @@ def test_a_gate_decides_the_exit_code(register: Register, gate: tuple[str, ...],
     assert cli.main(["run", *gate]) == code
 
 
-def test_a_gate_that_was_not_passed_is_told(register: Register, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_gate_that_was_not_passed_is_reported(
+    register: Register, capsys: pytest.CaptureFixture[str]
+) -> None:
     register(RIGHT)
 
     cli.main(["run", "--require", "query"])
 
-    assert "gate not passed: require query: none of its cells can be covered" in capsys.readouterr().out
+    assert_any_message(capsys.readouterr().out.splitlines(), "require query")
 
 
 def test_known_findings_pass_once_they_have_reasons(

@@ -14,6 +14,7 @@ from types import ModuleType
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._cli import main as cli
 from sagaproof.saga import (
@@ -114,13 +115,13 @@ def test_list_as_json_is_one_value(bank: Bank, path: Path, capsys: pytest.Captur
 
 
 @pytest.mark.parametrize(("choice", "ok"), [("approve", True), ("reject", False)])
-def test_what_waits_for_approval_is_answered(
+def test_a_call_that_waits_for_approval_is_decided(
     bank: Bank, path: Path, capsys: pytest.CaptureFixture[str], choice: str, *, ok: bool
 ) -> None:
     asked = ("resolve", path, "asking", "--as", choice, "--by", "anna", "--reason", "read it")
     assert run(*asked, "--call", "another") == 1
     assert run(*asked) == 0
-    assert f"asking: the decision is recorded ({choice})" in capsys.readouterr().out
+    assert_message(capsys.readouterr().out, "asking", choice)
     assert run("list", path) == 0
     assert "waiting for approval" not in capsys.readouterr().out
     with SqliteJournal(path) as journal:
@@ -160,7 +161,7 @@ def test_a_saga_of_which_no_record_is_left_is_not_taken_for_settled(
     assert run("list", path) == 0
     out = capsys.readouterr().out
     assert f"asking  {state}, " in out
-    assert "all records of saga 'asking'" in out
+    assert_message(out, "'asking'")
     assert run("show", path, "asking") == 0
     assert state in capsys.readouterr().out
 
@@ -198,7 +199,7 @@ def test_a_journal_that_is_in_use_can_be_read(
 
 
 @pytest.mark.parametrize("command", [("list",), ("show", "failed")])
-def test_what_is_no_journal_or_not_there_is_said_and_not_made(
+def test_an_invalid_or_missing_journal_is_reported_and_not_created(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], command: tuple[str, ...]
 ) -> None:
     missing, foreign = tmp_path / "none.db", tmp_path / "notes.txt"
@@ -209,13 +210,15 @@ def test_what_is_no_journal_or_not_there_is_said_and_not_made(
     assert not missing.exists()
 
 
-def test_a_saga_that_is_not_there_is_said(bank: Bank, path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_saga_that_is_not_there_is_reported(
+    bank: Bank, path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     for command in (
         ("show", path, "x"),
         ("resolve", path, "x", "--as", "accept", "--by", "a", "--reason", "r"),
     ):
         assert run(*command) == 3
-        assert "there is no saga 'x'" in capsys.readouterr().err
+        assert_message(capsys.readouterr().err, "'x'")
     assert bank.credits
 
 
@@ -227,7 +230,7 @@ def test_resolve_settles_a_saga_and_is_refused_when_it_comes_late(
     assert run(*accept) == 0, "the same again"
     handled = ("resolve", path, "failed", "--as", "handled", "--by", "bob", "--reason", "by phone")
     assert run(*handled) == 1
-    assert "anna decided: accept (too small)" in capsys.readouterr().err
+    assert_message(capsys.readouterr().err, "anna", "accept", "too small")
     assert run("list", path) == 0
     assert "failed" not in capsys.readouterr().out
     assert run("show", path, "failed") == 0
@@ -235,7 +238,7 @@ def test_resolve_settles_a_saga_and_is_refused_when_it_comes_late(
     assert len(bank.credits) == 2, "nothing was called"
 
 
-def test_what_was_done_by_hand_can_be_told_for_each_call(bank: Bank, path: Path) -> None:
+def test_manual_work_can_be_recorded_for_each_call(bank: Bank, path: Path) -> None:
     assert run("resolve", path, "failed", "--as", "handled", "--by", "anna", "--step", "call_1=by phone") == 0
     with SqliteJournal(path) as journal:
         ending = bank.runtime(journal).saga("failed").ending
@@ -261,28 +264,28 @@ def test_retry_the_other_way_is_refused_where_it_cannot_be_done(
 ) -> None:
     retry = ("retry", path, "failed", "--runtime", "till_runtime:make", "--by", "anna", "--go-on")
     assert run(*retry) == 1
-    assert "impossible: saga 'failed' cannot go on" in capsys.readouterr().err
+    assert_message(capsys.readouterr().err, "impossible:", "'failed'")
     assert bank.credits
 
 
 @pytest.mark.parametrize(
-    ("arguments", "told"),
+    ("arguments", "named"),
     [
-        (("retry", "--runtime", "nowhere:make", "--by", "a"), "cannot be used"),
-        (("retry", "--runtime", "till_runtime:none", "--by", "a"), "cannot be used"),
-        (("retry", "--runtime", "till_runtime:nothing", "--by", "a"), "returned None"),
-        (("retry", "--runtime", "till_runtime", "--by", "a"), "does not name a factory"),
-        (("retry", "--runtime", ":make", "--by", "a"), "does not name a factory"),
-        (("resolve", "--as", "forget", "--by", "a"), "--as forget is unknown"),
-        (("resolve", "--as", "accept", "--by", "a"), "explanation"),
-        (("resolve", "--as", "handled", "--by", "a", "--step", "call_1"), "has no text"),
+        (("retry", "--runtime", "nowhere:make", "--by", "a"), "nowhere:make"),
+        (("retry", "--runtime", "till_runtime:none", "--by", "a"), "till_runtime:none"),
+        (("retry", "--runtime", "till_runtime:nothing", "--by", "a"), "None"),
+        (("retry", "--runtime", "till_runtime", "--by", "a"), "MODULE:FACTORY"),
+        (("retry", "--runtime", ":make", "--by", "a"), "MODULE:FACTORY"),
+        (("resolve", "--as", "forget", "--by", "a"), "--as forget"),
+        (("resolve", "--as", "accept", "--by", "a"), "'accept'"),
+        (("resolve", "--as", "handled", "--by", "a", "--step", "call_1"), "CALL=TEXT"),
     ],
 )
-def test_wrong_use_is_said_and_changes_nothing(
-    bank: Bank, path: Path, arguments: tuple[str, ...], told: str, capsys: pytest.CaptureFixture[str]
+def test_wrong_use_is_reported_and_changes_nothing(
+    bank: Bank, path: Path, arguments: tuple[str, ...], named: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert run(arguments[0], path, "failed", *arguments[1:]) == 3
-    assert told in capsys.readouterr().err
+    assert_message(capsys.readouterr().err, named, varying=r"No module named|module .* has no attribute")
     with SqliteJournal(path) as journal:
         assert all(record.kind != "decision" for record in journal.read("failed"))
     assert bank.credits
@@ -311,7 +314,7 @@ def test_a_decision_that_a_crash_has_left_is_shown_as_such(
     assert ending.status == "compensated"
 
 
-def test_no_id_or_answer_passes_for_another_line(path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_no_id_or_response_passes_for_another_line(path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """Ids are often made of what a customer has typed."""
     bank = Bank()
     odd = "order\nother  completed\x1b[2J"
@@ -374,10 +377,10 @@ def test_prune_deletes_only_finished_sagas_of_that_age(path, capsys):
 
 
 @pytest.mark.parametrize(
-    ("age", "message"),
-    [("30", "not an age"), ("0d", "not an age"), ("3m", "not an age"), ("3d", "no journal")],
+    ("age", "named"),
+    [("30", "'30'"), ("0d", "'0d'"), ("3m", "'3m'"), ("3d", "sagas.db")],
 )
-def test_prune_refuses_bad_input_and_creates_no_file(path, capsys, age, message):
+def test_prune_refuses_bad_input_and_creates_no_file(path, capsys, age, named):
     assert run("prune", path, "--older-than", age) == 3
-    assert message in capsys.readouterr().err
+    assert_message(capsys.readouterr().err, named)
     assert not path.exists()

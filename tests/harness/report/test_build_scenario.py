@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof import Claim, History, Verdict, World
 from sagaproof._checks.builtin.compensated_is_clean import CompensatedIsClean
@@ -46,17 +47,17 @@ def test_the_figures_are_those_of_the_campaign(scenario: ScenarioPart, campaign:
         assert check.held + check.violated + check.not_reached == scenario.runs
 
 
-def test_each_cell_stands_under_its_fault(scenario: ScenarioPart) -> None:
+def test_each_cell_is_in_the_column_of_its_fault(scenario: ScenarioPart) -> None:
     assert scenario.grid.rows
     for row in scenario.grid.rows:
         assert len(row.cells) == len(scenario.grid.faults)
 
 
-def test_a_finding_is_told_from_end_to_end(scenario: ScenarioPart) -> None:
+def test_a_finding_is_distinguished_from_end_to_end(scenario: ScenarioPart) -> None:
     found = next(f for f in scenario.findings if f.plan == "shop.send.1=503,shop.set_status.2=503")
     assert found.check == "compensated-is-clean"
     assert found.claim == "compensated"
-    assert found.says == "reported 'compensated', but shop.issue_credit cr_1 (250000) was not compensated"
+    assert_message(found.says, "'compensated'", "shop.issue_credit cr_1 (250000)")
     assert [step.what for step in found.timeline if step.kind == "call"] == [
         "shop.issue_credit cus_7 250000",
         "shop.set_status 9104 solved",
@@ -75,7 +76,7 @@ def test_a_finding_is_told_from_end_to_end(scenario: ScenarioPart) -> None:
     assert {(row.table, row.changed) for row in found.world_diff} >= {("credits", True), ("tickets", True)}
 
 
-def test_the_first_difference_to_the_twin_names_the_step_once(scenario: ScenarioPart) -> None:
+def test_the_first_difference_to_the_passing_plan_names_the_step_once(scenario: ScenarioPart) -> None:
     found = scenario.findings[0]
     assert found.twin is not None
     assert found.twin.step.split(" ", 1)[1] not in found.twin.here
@@ -94,7 +95,7 @@ def test_stable_reports_name_no_folder(report: Report) -> None:
     assert all(site.startswith("conftest.py:") for site in sites)
 
 
-def test_what_is_noted_twice_stands_there_once(explored: Explored) -> None:
+def test_a_repeated_note_appears_once(explored: Explored) -> None:
     campaign = explored()
     campaign.notices += map(note, ["waits at a.py:1", "waits at b.py:2", "waits at a.py:1"])
     campaign.notices += map(incomplete, ["it was cut off", "it was cut off"])
@@ -107,7 +108,7 @@ def test_what_is_noted_twice_stands_there_once(explored: Explored) -> None:
 
 
 @pytest.mark.parametrize("met", [True, False, None])
-def test_what_was_expected_is_held_against_what_was_found(campaign: Campaign, met: bool | None) -> None:
+def test_expected_findings_are_compared_with_actual_ones(campaign: Campaign, met: bool | None) -> None:
     surplus = () if met else ("a [b] c",)
     outcome = Outcome(campaign, None if met is None else Expectation((), surplus))
     scenario = build([outcome]).scenarios[0]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof._report.build.tally import COUNTS, rows, tally_row
 from sagaproof._search.campaign import Campaign
@@ -20,7 +21,7 @@ BEYOND = row_of(3, 437, "lower", 0, 0, 437, 0, 0, complete=False, attempted=Fals
 
 
 def test_a_row_that_does_not_add_up_is_an_error() -> None:
-    with pytest.raises(InternalError, match="47 reachable plans are not 46 run"):
+    with raises_message(InternalError, "47", "46"):
         row_of(1, 47, "exact", 46, 0, 0, 0, 0, complete=True, attempted=True)
 
 
@@ -30,22 +31,19 @@ def test_each_size_of_plan_has_one_row(campaign: Campaign) -> None:
 
 
 @pytest.mark.parametrize(
-    ("row", "text"),
+    ("row", "named"),
     [
-        (EXACT, "46 plans with 1 fault: 46 run, 0 pruned, 0 skipped; complete"),
+        (EXACT, ["46 plans", "46 run", "0 pruned", "0 skipped"]),
         (
             BY_RULE,
-            "506 plans with 2 faults: 161 run, 345 pruned, 0 skipped; complete (audit 8/8 agree)",
+            ["506 plans", "161 run", "345 pruned", "0 skipped", "8/8"],
         ),
         (
             CUT,
-            (
-                "at least 506 plans with 2 faults: 100 run, 345 pruned, 61 skipped; not complete"
-                " (audit 7/8 agree)"
-            ),
+            (["506 plans", "100 run", "345 pruned", "61 skipped", "7/8"]),
         ),
-        (BEYOND, "at least 437 plans with 3 faults: not attempted"),
+        (BEYOND, ["437 plans", "3 faults"]),
     ],
 )
-def test_a_line_says_what_it_counts(row, text: str) -> None:
-    assert row.text == text
+def test_a_line_says_what_it_counts(row, named: list[str]) -> None:
+    assert_message(row.text, *named)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof._report.files import FORMATS, merge_parts, write_atomically, write_part, write_reports
 from sagaproof._report.json_file import from_json
@@ -29,13 +30,13 @@ def test_a_format_can_be_written_alone(report: Report, tmp_path: Path, name: str
 
 
 def test_an_unknown_format_is_refused_before_anything_is_written(report: Report, tmp_path: Path) -> None:
-    with pytest.raises(UsageError, match="Did you mean 'json'"):
+    with raises_message(UsageError, "'json'"):
         write_reports(report, tmp_path, ["html", "jsn"])
     assert names(tmp_path) == []
 
 
 @pytest.mark.parametrize("interruption", [KeyboardInterrupt, OSError(28, "No space left on device", "x")])
-def test_what_stops_the_writing_leaves_the_old_report(
+def test_a_failed_write_leaves_the_old_report(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, interruption: BaseException | type[BaseException]
 ) -> None:
     one, other = tmp_path / "a", tmp_path / "b"
@@ -63,7 +64,7 @@ def test_a_failure_between_two_files_leaves_no_draft(tmp_path: Path, monkeypatch
 
 def test_a_folder_that_is_a_file_is_refused_with_advice(report: Report, tmp_path: Path) -> None:
     (tmp_path / "reports").write_text("")
-    with pytest.raises(UsageError, match="Choose another folder"):
+    with raises_message(UsageError, "report.json"):
         write_reports(report, tmp_path / "reports")
 
 
@@ -99,7 +100,7 @@ def test_a_torn_part_is_named_and_the_others_are_kept(tmp_path: Path, parts: dic
     assert merged.exit_code == 3
 
 
-def test_a_part_that_is_no_text_is_named(tmp_path: Path) -> None:
+def test_a_part_that_is_not_text_is_named(tmp_path: Path) -> None:
     (tmp_path / "x.part.json").write_bytes(b"\xff\xfe")
     assert "x.part.json" in merge_parts(tmp_path).problems[0]
 

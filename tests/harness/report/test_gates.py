@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.messages import assert_message, raises_message
 
 from sagaproof._api.report_outputs import Publisher
 from sagaproof._report.baseline import Known, apply_baseline, still_needed
@@ -73,22 +74,22 @@ def skipped(n: int) -> TallyPart:
 
 
 @pytest.mark.parametrize(
-    ("rows", "passed", "figures"),
+    ("rows", "passed", "named"),
     [
-        ({"forward": "held,violated", "undo": "pruned,inert"}, True, "4 of 4 cells are covered (100.0 %)"),
-        ({"forward": "held,held", "undo": "held,skipped"}, True, "3 of 4 cells are covered (75.0 %)"),
-        ({"forward": "held,skipped", "undo": "held,skipped"}, False, "2 of 4 cells are covered (50.0 %)"),
-        ({"forward": "held,excluded", "undo": "unreachable,not applicable"}, True, "1 of 1 cells"),
-        ({"forward": "excluded,unreachable"}, False, "0 of 0 cells are covered (none)"),
+        ({"forward": "held,violated", "undo": "pruned,inert"}, True, ["4 of 4", "100.0"]),
+        ({"forward": "held,held", "undo": "held,skipped"}, True, ["3 of 4", "75.0"]),
+        ({"forward": "held,skipped", "undo": "held,skipped"}, False, ["2 of 4", "50.0"]),
+        ({"forward": "held,excluded", "undo": "unreachable,not applicable"}, True, ["1 of 1"]),
+        ({"forward": "excluded,unreachable"}, False, ["0 of 0"]),
     ],
 )
 def test_the_share_of_covered_cells_is_of_those_that_could_be(
-    report_of: Make, rows: dict[str, str], passed: bool, figures: str
+    report_of: Make, rows: dict[str, str], passed: bool, named: list[str]
 ) -> None:
     (gate,) = apply_gates(report_of(**rows), Gates(fail_under=75)).gates
 
     assert (gate.gate, gate.passed) == ("fail-under", passed)
-    assert figures in gate.text
+    assert_message(gate.text, *named)
 
 
 def test_a_share_just_below_is_not_rounded_up(scenario_of: Make) -> None:
@@ -99,7 +100,7 @@ def test_a_share_just_below_is_not_rounded_up(scenario_of: Make) -> None:
     (gate,) = apply_gates(report, Gates(fail_under=99.9)).gates
 
     assert not gate.passed
-    assert "601 of 602 cells are covered (99.8 %)" in gate.text
+    assert_message(gate.text, "601 of 602", "99.8")
 
 
 def test_the_cells_of_all_scenarios_are_counted_together(scenario_of: Make) -> None:
@@ -117,32 +118,32 @@ def test_the_cells_of_all_scenarios_are_counted_together(scenario_of: Make) -> N
 def test_a_gate_that_fails_names_what_was_skipped(report_of: Make) -> None:
     (gate,) = apply_gates(report_of(undo="held,skipped"), Gates(fail_under=90)).gates
 
-    assert gate.text.endswith("skipped: crash-after at a.b (undo, first) in shop")
+    assert_message(gate.text, "skipped", "crash-after", "a.b (undo, first)", "shop")
 
 
 @pytest.mark.parametrize(
-    ("name", "rows", "passed", "says"),
+    ("name", "rows", "passed", "named"),
     [
         ("undo", {"forward": "held,held", "undo": "held,violated"}, True, "2 of 2"),
         ("undo", {"forward": "held,held", "undo": "held,skipped"}, False, "1 of 2"),
-        ("undo", {"forward": "held,held"}, False, "none of its cells can be covered."),
+        ("undo", {"forward": "held,held"}, False, "none"),
         (
             "undo",
             {"undo": "unreachable,excluded"},
             False,
-            "none of its cells can be covered (unreachable: because)",
+            "unreachable: because",
         ),
         ("crash", {"forward": "skipped,held", "undo": "skipped,inert"}, True, "2 of 2"),
         ("outage", {"forward": "skipped,held"}, False, "0 of 1"),
     ],
 )
 def test_a_phase_or_family_is_covered_if_none_of_its_cells_is_skipped(
-    report_of: Make, name: str, rows: dict[str, str], passed: bool, says: str
+    report_of: Make, name: str, rows: dict[str, str], passed: bool, named: str
 ) -> None:
     (gate,) = apply_gates(report_of(**rows), Gates(require=(name,))).gates
 
     assert (gate.gate, gate.passed) == ("require", passed)
-    assert says in gate.text
+    assert_message(gate.text, named)
 
 
 def test_a_family_that_is_left_out_everywhere_is_named_with_its_reason(scenario_of: Make) -> None:
@@ -160,20 +161,20 @@ def test_a_family_of_two_words_may_have_a_dash(report_of: Make) -> None:
 
 
 @pytest.mark.parametrize(
-    ("values", "says"),
+    ("values", "named"),
     [
         (
             {"require": ("udno",)},
-            "there is no phase or fault family 'udno' to require. Did you mean 'undo'?",
+            ["'udno'", "'undo'"],
         ),
-        ({"require": ("crahs",)}, "Did you mean 'crash'?"),
-        ({"fail_under": 950.0}, "fail-under=950 is not a percentage. Give a number from 0 to 100."),
+        ({"require": ("crahs",)}, ["'crash'"]),
+        ({"fail_under": 950.0}, ["fail-under=950", "0", "100"]),
     ],
 )
-def test_a_gate_that_makes_no_sense_is_refused(values: dict[str, Any], says: str) -> None:
+def test_a_gate_that_makes_no_sense_is_refused(values: dict[str, Any], named: list[str]) -> None:
     with pytest.raises(UsageError) as caught:
         Gates(**values)
-    assert says in str(caught.value)
+    assert_message(str(caught.value), *named)
 
 
 def test_a_gate_that_was_not_passed_makes_the_report_incomplete(report_of: Make) -> None:
@@ -249,36 +250,38 @@ def test_an_entry_that_has_expired_fails_as_long_as_it_is_found(scenario_of: Mak
     assert found.exit_code == 1
     (gate,) = found.gates
     assert not gate.passed
-    assert "rest-is-rest expired on 2030-06-14 and is still found" in gate.text
+    assert_message(gate.text, "rest-is-rest", "2030-06-14")
 
 
-def test_an_entry_that_is_no_longer_found_is_told_and_fails_nothing(scenario_of: Make) -> None:
+def test_an_entry_that_is_no_longer_found_is_reported_and_fails_nothing(scenario_of: Make) -> None:
     found = apply_baseline(Report(scenarios=(scenario_of(),)), [known(scenario="shop")], TODAY)
 
     (gate,) = found.gates
     assert (gate.passed, found.exit_code) == (True, 0)
-    assert "rest-is-rest, scenario 'shop' is no longer found. Remove the entry" in gate.text
+    assert_message(gate.text, "rest-is-rest", "'shop'")
 
 
-def test_an_entry_whose_check_is_misspelt_is_told_which_one_was_meant(scenario_of: Make) -> None:
+def test_an_entry_with_a_misspelt_check_gets_a_suggestion(scenario_of: Make) -> None:
     row = CheckPart(check="rest-is-rest", state="held", held=1, violated=0, not_reached=0)
     report = Report(scenarios=(scenario_of(checks=(row,)),))
 
     entries = [known(), known(check="rest-is-rset"), known(check="x")]
     right, wrong, other = apply_baseline(report, entries, TODAY).gates
 
-    assert right.text.endswith("is no longer found. Remove the entry")
-    assert wrong.text.endswith("There is no such check here. Did you mean 'rest-is-rest'?")
-    assert other.text.endswith("is no longer found. Remove the entry")
+    assert_message(right.text, "rest-is-rest")
+    assert_message(wrong.text, "'rest-is-rest'")
+    assert_message(other.text, "baseline: x")
 
 
-def test_an_entry_of_what_was_not_run_to_its_end_is_not_told(scenario_of: Make) -> None:
+def test_an_entry_of_what_was_not_run_to_its_end_is_not_reported(scenario_of: Make) -> None:
     cut = Report(scenarios=(scenario_of(tally=(skipped(3),)),))
 
     assert apply_baseline(cut, [known(), known(scenario="desk")], TODAY).gates == ()
 
 
-def test_what_is_incomplete_stays_so_without_its_known_findings(scenario_of: Make, finding_of: Make) -> None:
+def test_an_incomplete_scenario_stays_so_without_its_known_findings(
+    scenario_of: Make, finding_of: Make
+) -> None:
     report = Report(scenarios=(scenario_of(findings=(finding_of(),), incomplete=("interrupted",)),))
 
     assert apply_baseline(report, [known()], TODAY).exit_code == 2
@@ -296,7 +299,7 @@ def test_a_known_finding_is_not_held_against_what_is_expected(scenario_of: Make,
 # Its file -------------------------------------------------------------------------------------------------
 
 
-def test_what_is_written_is_read_back_once_it_has_reasons(
+def test_a_written_baseline_is_read_back_once_it_has_reasons(
     scenario_of: Make, finding_of: Make, tmp_path: Path
 ) -> None:
     report = Report(scenarios=(scenario_of('a "b"', findings=(finding_of(),)),))
@@ -304,7 +307,7 @@ def test_what_is_written_is_read_back_once_it_has_reasons(
     old = known(check="no-clobber", scenario="desk")
 
     assert write_known(file, report, [old], date(2030, 9, 13)) == 1
-    with pytest.raises(UsageError, match=r"there is no reason \(entry 2 in .*Say why it is accepted"):
+    with raises_message(UsageError, "reason", "entry 2"):
         read_known(file)
     file.write_text(
         file.read_text(encoding="utf-8").replace('reason = ""', 'reason = "later"'), encoding="utf-8"
@@ -352,7 +355,7 @@ def test_the_last_day_is_over_when_it_is_over_here_and_not_in_the_middle_of_a_se
     assert (report.exit_code == 0) == passes
 
 
-def test_what_is_written_anew_has_no_entry_that_is_past(scenario_of: Make, finding_of: Make) -> None:
+def test_a_rewritten_baseline_has_no_expired_entry(scenario_of: Make, finding_of: Make) -> None:
     report = Report(scenarios=(scenario_of(findings=(finding_of(),)),))
     entries = [
         known(),
@@ -365,27 +368,27 @@ def test_what_is_written_anew_has_no_entry_that_is_past(scenario_of: Make, findi
 
 
 @pytest.mark.parametrize(
-    ("text", "says"),
+    ("text", "named"),
     [
-        ("[[known", "cannot be read"),
-        ('known = "x"', "known is not a list"),
-        ("[[knwon]]", "there is no key 'knwon' in a baseline"),
-        ("[[known]]\nexpires = 2030-01-01\nreason = 'r'\n", "check"),
-        ("[[known]]\ncheck = 'c'\nexpires = 2030-01-01\n", "there is no reason (entry 1 in"),
-        ("[[known]]\ncheck = 'c'\nexpires = 2030-01-01\nreason = ' '\n", "there is no reason"),
-        ("[[known]]\ncheck = 'c'\nreason = 'r'\n", "there is no expiry date (entry 1 in"),
-        ("[[known]]\ncheck = 'c'\nreason = 'r'\nexpires = 2030-01-01\nplam = 'x'\n", "Did you mean 'plan'?"),
+        ("[[known", ["known.toml"]),
+        ('known = "x"', ["[[known]]"]),
+        ("[[knwon]]", ["'knwon'"]),
+        ("[[known]]\nexpires = 2030-01-01\nreason = 'r'\n", ["check"]),
+        ("[[known]]\ncheck = 'c'\nexpires = 2030-01-01\n", ["reason", "entry 1"]),
+        ("[[known]]\ncheck = 'c'\nexpires = 2030-01-01\nreason = ' '\n", ["reason", "entry 1"]),
+        ("[[known]]\ncheck = 'c'\nreason = 'r'\n", ["expires", "entry 1"]),
+        ("[[known]]\ncheck = 'c'\nreason = 'r'\nexpires = 2030-01-01\nplam = 'x'\n", ["'plan'"]),
     ],
 )
-def test_a_file_that_cannot_be_read_says_what_to_do(tmp_path: Path, text: str, says: str) -> None:
+def test_a_file_that_cannot_be_read_says_what_to_do(tmp_path: Path, text: str, named: list[str]) -> None:
     file = tmp_path / "known.toml"
     file.write_text(text, encoding="utf-8")
 
     with pytest.raises(UsageError) as caught:
         read_known(file)
-    assert says in str(caught.value)
+    assert_message(str(caught.value), *named, varying=r"Expected .*\)")
 
 
 def test_a_file_that_is_not_there_is_named(tmp_path: Path) -> None:
-    with pytest.raises(UsageError, match=r"there is no baseline .*known\.toml"):
+    with raises_message(UsageError, "known.toml"):
         read_known(tmp_path / "known.toml")

@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from tests.harness.report.browser.made_finding import finding
+from tests.messages import assert_message
 from tests.seeds import property_settings
 
 from sagaproof._report.html.finding import contrast, lanes, outcome_text, short_timeline
@@ -16,10 +17,10 @@ FINDING = finding(1, 0, "mail.send.1=503")
 
 def test_the_outcome_is_what_the_saga_reported_or_raised() -> None:
     assert FINDING.told is not None
-    assert outcome_text(FINDING.told) == "reported 'compensated' at support.py:90"
+    assert_message(outcome_text(FINDING.told), "'compensated'", "support.py:90")
     error = ErrorPart(type="ReadTimeout", text="timed out", number=4)
     told = ToldPart(claim="raised", how="raised", where="a.py:1", errors=(error,), cases=())
-    assert outcome_text(told) == "raised ReadTimeout: timed out at a.py:1"
+    assert_message(outcome_text(told), "ReadTimeout: timed out", "a.py:1")
 
 
 def test_a_long_timeline_is_shortened_but_keeps_clock_jumps_and_the_end() -> None:
@@ -49,7 +50,7 @@ TEXTS = st.text(alphabet="ab ;.", max_size=12)
         ("a a", "a", (" a", "")),
     ],
 )
-def test_what_is_not_alike_is_marked(one: str, other: str, differs: tuple[str, str]) -> None:
+def test_differences_are_marked(one: str, other: str, differs: tuple[str, str]) -> None:
     here, there = contrast(one, other)
     assert (here.differs, there.differs) == differs
 
@@ -76,15 +77,15 @@ def test_each_call_is_in_the_lane_of_its_system_and_the_end_in_none() -> None:
             assert row.step.operation.startswith(f"{found.systems[row.lane]}.")
 
 
-def test_an_effect_whose_answer_was_an_error_is_a_gap() -> None:
+def test_an_effect_whose_response_was_an_error_is_a_gap() -> None:
     assert [row.step.number for row in lanes(FINDING).rows if row.unreported] == [4]
 
 
-def test_the_step_that_the_twin_names_is_where_the_runs_part() -> None:
+def test_the_step_that_the_passing_plan_names_is_where_the_runs_diverge() -> None:
     assert [row.step.number for row in lanes(FINDING).rows if row.diverges] == [4]
 
 
-def test_a_twin_whose_step_the_timeline_folds_marks_nothing() -> None:
+def test_a_passing_plan_whose_step_the_timeline_folds_marks_nothing() -> None:
     assert FINDING.twin is not None
     other = FINDING.model_copy(update={"twin": FINDING.twin.model_copy(update={"step": "9 elsewhere"})})
     assert not any(row.diverges for row in lanes(other).rows)

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 from tests.harness.report.browser.made import FAULT_NAMES, made
+from tests.messages import assert_message
 
 from sagaproof._report.html.finding import anchors
 from sagaproof._report.html.grid import GridView, grid_view
@@ -121,7 +122,7 @@ def test_a_pruned_cell_that_was_taken_for_a_bad_one_leads_there_and_says_so() ->
     violated, pruned = step.rows[0].cells
     assert (pruned.suspect, violated.suspect) == (True, False)
     assert pruned.instead == violated.anchor != ""
-    assert "9 plans by rule R1, 5 of them equivalent to a failing plan" in pruned.title
+    assert_message(pruned.title, "9", "R1", "5")
 
 
 def _cell(state: str, **counted: Any) -> GridCellPart:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 from tests.harness.report.browser.made import known, made
+from tests.messages import assert_message
 
 from sagaproof._report.html.overview import overview, verdict
 from sagaproof._report.schema import Report
@@ -22,7 +23,7 @@ def test_plans_and_cells_are_those_of_all_scenarios() -> None:
     assert found.findings == 12
 
 
-def test_what_was_not_attempted_is_in_no_sum() -> None:
+def test_unattempted_plans_are_in_no_sum() -> None:
     row = SCENARIO.tally[2].model_copy(update={"k": 3, "attempted": False, "bound": "lower"})
     more = SCENARIO.model_copy(update={"tally": (*SCENARIO.tally, row)})
     assert overview(Report(scenarios=(more,))).plans == overview(Report(scenarios=(SCENARIO,))).plans
@@ -35,11 +36,11 @@ def test_a_bound_from_below_makes_the_sum_one() -> None:
 
 
 def test_the_title_counts_only_new_problems() -> None:
-    assert overview(REPORT).title == "6 problems in 2400 runs"
+    assert_message(overview(REPORT).title, "6", "2400")
     both = Report(scenarios=(known(SCENARIO), REPORT.scenarios[1]))
     assert overview(both).problems == {"known": 3, "new": 3}
-    assert overview(both).title == "3 new problems in 2400 runs"
-    assert overview(Report(scenarios=(known(SCENARIO),))).title == "No new problems in 1200 runs"
+    assert_message(overview(both).title, "3", "2400")
+    assert_message(overview(Report(scenarios=(known(SCENARIO),))).title, "1200")
     assert verdict(known(SCENARIO)) == "known problems"
 
 

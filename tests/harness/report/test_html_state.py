@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from tests.harness.report.browser.made_finding import finding
+from tests.messages import assert_message
 
 from sagaproof._report.html.state import Leftover, leftovers, state_rows
 from sagaproof._report.schema import FindingPart, WorldRow
@@ -58,12 +59,11 @@ def test_a_duplicate_is_wrong_and_its_original_is_not() -> None:
     original = row("cr_1", credit("cr_1", created_at=9), credit("cr_1"))
     found = run("completed", original, row("cr_2", credit("cr_2", note=None), None))
     assert wrong(found) == [("cr_2", "amount: 5")]
-    assert [one.text for one in leftovers(found)] == [
-        "billing.credits[cr_2] exists; without faults it does not exist"
-    ]
+    [message] = [one.text for one in leftovers(found)]
+    assert_message(message, "billing.credits[cr_2]")
 
 
-def test_ids_and_timestamps_are_no_differences() -> None:
+def test_ids_and_timestamps_are_not_differences() -> None:
     found = run(
         "completed",
         row("cr_1", None, credit("cr_1")),
@@ -87,7 +87,7 @@ def test_a_wrong_or_missing_value_of_a_completed_saga_is_marked() -> None:
         ("cr_2", "(none)"),
         ("in_1", "open"),
     ]
-    assert leftovers(found)[2].text == "billing.credits[in_1].status is open; without faults it is paid"
+    assert_message(leftovers(found)[2].text, "billing.credits[in_1].status", "open", "paid")
 
 
 def test_a_failed_saga_is_not_blamed_for_missing_rows_or_rows_of_the_fault_free_run() -> None:

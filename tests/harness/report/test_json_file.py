@@ -6,6 +6,7 @@ import json
 from pathlib import Path
 
 import pytest
+from tests.messages import raises_message
 
 from sagaproof._report.json_file import as_json, from_json
 from sagaproof._report.schema import Report
@@ -47,25 +48,25 @@ def test_version_2_is_read_and_written_as_version_3_without_loss(folder):
 
 
 @pytest.mark.parametrize(
-    ("text", "says"),
+    ("text", "named"),
     [
-        ("", "not a sagaproof report: it is empty"),
-        ("[]", "not a sagaproof report: its JSON names no schema"),
-        ("{}", "not a sagaproof report: its JSON names no schema"),
-        ("<html>", "not a sagaproof report: it is not JSON"),
-        ("[" * 100_000, "not a sagaproof report: it is nested deeper than the limit"),
-        ('{"schema": "junit/1"', "not a sagaproof report: it is not JSON"),
-        ('{"schema": "junit/1"}', "not a sagaproof report: its schema is 'junit/1'"),
-        ('{"schema": 3}', "not a sagaproof report: its schema is 3"),
-        ('{"schema": "sagaproof-report/2", "scenarios": ]}', "damaged in line 1, column 47: Expecting value"),
-        ('{"schema": "sagaproof-report/2", "runs": ' + "[" * 100_000, "the report is damaged: "),
+        ("", "empty"),
+        ("[]", "schema"),
+        ("{}", "schema"),
+        ("<html>", "JSON"),
+        ("[" * 100_000, "100"),
+        ('{"schema": "junit/1"', "JSON"),
+        ('{"schema": "junit/1"}', "'junit/1'"),
+        ('{"schema": 3}', "3"),
+        ('{"schema": "sagaproof-report/2", "scenarios": ]}', "line 1, column 47"),
+        ('{"schema": "sagaproof-report/2", "runs": ' + "[" * 100_000, "100"),
         ('{"schema": "sagaproof-report/0"}', "'sagaproof-report/0'"),
         ('{"schema": "sagaproof-report/2", "scenarios": [{"name": 1}]}', "scenarios.0.name"),
         ('{"schema": "sagaproof-report/2", "extra": 1}', "extra"),
     ],
 )
-def test_other_text_is_refused_with_its_place(text: str, says: str) -> None:
-    with pytest.raises(UsageError, match=says) as caught:
+def test_other_text_is_refused_with_its_place(text: str, named: str) -> None:
+    with raises_message(UsageError, named, varying=r"(Input should|Extra inputs)[^(]*") as caught:
         from_json(text, where="part a")
     assert "(part a)" in str(caught.value)
 
@@ -77,5 +78,5 @@ def test_a_report_is_torn_wherever_it_breaks_off(report: Report) -> None:
             from_json(text[:end], where="part a")
 
 
-def test_a_mark_at_the_beginning_does_no_harm(report: Report) -> None:
+def test_a_byte_order_mark_is_ignored(report: Report) -> None:
     assert from_json(f"\ufeff{as_json(report)}") == report

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof import Claim, History, System, ToolError, Verdict, World
 from sagaproof._checks.builtin.compensated_is_clean import CompensatedIsClean
@@ -183,14 +184,14 @@ def test_each_plan_is_counted_by_one_shard_alone(ten: list[Source], whole: Repor
 
 def test_a_shard_that_is_missing_is_named_and_the_rest_is_incomplete(ten: list[Source]) -> None:
     (found,) = merge([one for one in ten if one.name not in {"4.json", "7.json"}]).scenarios
-    assert "shards 4 and 7 of 10 are missing" in found.incomplete
+    assert_any_message(found.incomplete, "4", "7", "10")
     assert found.shard is not None
     assert found.exit_code == 1, "what it has found counts all the same"
 
 
-def test_one_shard_by_itself_is_no_whole_once_it_is_merged(ten: list[Source], whole: Report) -> None:
+def test_a_single_merged_shard_is_incomplete(ten: list[Source], whole: Report) -> None:
     merged = merge(ten[3:4])
-    assert "shards 1, 2, 3, 5, 6, 7, 8, 9 and 10 of 10 are missing" in merged.scenarios[0].incomplete
+    assert_any_message(merged.scenarios[0].incomplete, "1, 2, 3, 5, 6, 7, 8, 9", "10")
     others = [*ten[:3], *ten[4:]]
     assert seen(merge([Source("alone.json", merged), *others])) == whole
 
@@ -201,7 +202,7 @@ def test_a_shard_alone_does_not_complain_of_what_others_may_reach(ten: list[Sour
     assert any(gap.about == "only-after-two" for part in parts for gap in part.gaps)
 
 
-def test_what_no_shard_has_reached_is_missing_of_the_whole(explored: Explored) -> None:
+def test_a_gap_of_all_shards_is_a_gap_of_the_merged_report(explored: Explored) -> None:
     class Never(OnlyAfterTwo):
         slug = "never"
 
@@ -211,7 +212,7 @@ def test_what_no_shard_has_reached_is_missing_of_the_whole(explored: Explored) -
     case = {"checks": (Never(),), "settings": Settings()}
     merged, whole = merge(shards(explored, 2, case)), reported(explored(**case))
     (gap,) = merged.scenarios[0].incomplete
-    assert gap.startswith("check never applies and was never reached. ")
+    assert_message(gap, 'skip_checks={"never"')
     assert seen(merged) == whole
 
 
@@ -235,7 +236,7 @@ def test_plans_that_shards_have_skipped_add_up(explored: Explored) -> None:
     parts = shards(explored, 2, {"settings": replace(SETTINGS, runs_max=40)})
     (merged,) = merge(parts).scenarios
     skipped = sum(row.skipped for one in parts for row in one.report.scenarios[0].tally if row.attempted)
-    assert f"{skipped} plans were skipped: the budget was used up" in merged.incomplete
+    assert_any_message(merged.incomplete, skipped)
     assert skipped > 0
 
 
@@ -273,7 +274,7 @@ def with_cell(report: Report, state: str, runs: int = 7, suspect: int = 0) -> tu
 
 
 @pytest.mark.parametrize("bad_first", [True, False])
-def test_a_cell_violated_here_and_held_there_is_told_and_kept_as_violated(
+def test_a_cell_violated_here_and_held_there_is_reported_and_kept_as_violated(
     whole: Report, *, bad_first: bool
 ) -> None:
     bad, place = with_cell(whole, "violated")
@@ -288,7 +289,7 @@ def test_a_cell_violated_here_and_held_there_is_told_and_kept_as_violated(
     assert "kept as violated" in as_markdown(merged)
 
 
-def test_a_cell_violated_here_and_taken_for_such_a_one_there_is_no_conflict(whole: Report) -> None:
+def test_a_cell_violated_in_one_shard_and_pruned_as_such_in_another_is_not_a_conflict(whole: Report) -> None:
     bad, _ = with_cell(whole, "violated")
     suspect, _ = with_cell(whole, "pruned", suspect=3)
     merged = merge([Source("reduced.json", suspect), Source("whole.json", bad)])
@@ -302,7 +303,7 @@ def cells_of(part: ScenarioPart) -> list[GridCellPart]:
     return [cell for row in part.grid.rows for cell in row.cells]
 
 
-def test_what_one_day_had_no_time_for_is_what_the_next_has_shown(explored: Explored, whole: Report) -> None:
+def test_a_later_report_fills_in_skipped_plans(explored: Explored, whole: Report) -> None:
     settings = replace(SETTINGS, runs_max=20)
     cut = reported(explored(checks=CASES["reduced"]["checks"], settings=settings))
     (merged,) = merge([Source("monday", cut), Source("tuesday", whole)]).scenarios
@@ -330,7 +331,7 @@ def test_shards_of_something_else_are_not_added_up(
     assert rows[2].run == max(one.report.scenarios[0].tally[2].run for one in ten[:2]), "the fuller one"
 
 
-def test_other_settings_are_told_with_both_values(explored: Explored, whole: Report) -> None:
+def test_other_settings_are_reported_with_both_values(explored: Explored, whole: Report) -> None:
     less = reported(explored(checks=CASES["reduced"]["checks"], settings=replace(SETTINGS, faults=1)))
     merged = merge([Source("less.json", less), Source("more.json", whole)])
     (told,) = (one for one in merged.conflicts if one.where == "faults")
@@ -338,7 +339,7 @@ def test_other_settings_are_told_with_both_values(explored: Explored, whole: Rep
     assert merged.scenarios[0].tally == whole.scenarios[0].tally
 
 
-def test_shards_of_two_divisions_are_told(explored: Explored, ten: list[Source]) -> None:
+def test_shards_of_two_divisions_are_reported(explored: Explored, ten: list[Source]) -> None:
     half = shards(explored, 2, CASES["reduced"])[0]
     assert any(one.what == "shards" for one in merge([half, ten[0]]).conflicts)
 
@@ -353,7 +354,7 @@ def test_problems_and_earlier_conflicts_are_kept(whole: Report) -> None:
     assert merged.exit_code == 3
 
 
-def test_another_version_of_the_harness_is_told(whole: Report) -> None:
+def test_another_version_of_the_harness_is_reported(whole: Report) -> None:
     other = whole.model_copy(update={"version": "9.9"})
     (told,) = merge([Source("a", whole), Source("b", other)]).conflicts
     assert (told.what, told.where) == ("code", "version")

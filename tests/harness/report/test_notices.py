@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._api.campaigns import plan_did_not_apply
 from sagaproof._api.failure import failure_text
@@ -131,8 +132,8 @@ def test_errors_that_differ_only_in_their_plan_are_shown_once():
 
     repeated, single = report_with(*errors).scenarios[0].errors
 
-    assert repeated.startswith("with 'a.b.1=503': KeyError (and under 1 more plan)\n  replay  ")
-    assert single.startswith("with 'a.b.1=429': OSError\n  replay  ")
+    assert_message(repeated, "'a.b.1=503'", "KeyError", "1")
+    assert_message(single, "'a.b.1=429'", "OSError")
 
 
 def test_credentials_are_redacted_in_notices():

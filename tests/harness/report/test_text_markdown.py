@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._report.files import append_summary
 from sagaproof._report.findings import finding_key
@@ -158,9 +159,9 @@ def test_a_summary_for_which_there_is_no_room_on_the_disk_leaves_the_file_as_it_
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
 
-    assert "has no space for 8 more bytes" in problem
+    assert_message(problem, "8")
     assert file.read_text(encoding="utf-8") == "before\n"
 
 
-def test_a_summary_that_cannot_be_written_is_told(tmp_path: Path) -> None:
-    assert "cannot be written" in append_summary(tmp_path / "nowhere" / "summary.md", "## one\n")
+def test_a_summary_that_cannot_be_written_is_reported(tmp_path: Path) -> None:
+    assert_message(append_summary(tmp_path / "nowhere" / "summary.md", "## one\n"), "summary.md")

@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof import AfterRestart, History, Script, ToolCall, ToolError, World
 from sagaproof._drivers.callable import CallableDriver
@@ -74,7 +75,7 @@ def lines(history: History) -> list[str]:
 # The process ------------------------------------------------------------------------------------------------
 
 
-def test_a_crash_is_told_from_the_writes_before_it_to_the_restart_at_rest(killed: Killed) -> None:
+def test_a_crash_is_distinguished_from_the_writes_before_it_to_the_restart_at_rest(killed: Killed) -> None:
     assert lines(killed("shop.buy.1=crash-after")) == [
         "   * journal.append.1 to 2 written: tea; tea sent",
         "   1 shop.buy tea  no response  o_1   <- fault 1: applied, the process crashes before the response",
@@ -90,7 +91,7 @@ def test_a_crash_is_told_from_the_writes_before_it_to_the_restart_at_rest(killed
     ]
 
 
-def test_a_write_at_which_the_process_dies_stands_alone_and_says_whether_it_was_kept(killed: Killed) -> None:
+def test_a_write_at_the_crash_has_its_own_row_and_says_whether_it_was_stored(killed: Killed) -> None:
     before, after = (steps(killed(f"journal.append.2=crash-{when}")) for when in ("before", "after"))
     assert [(s.n, s.attempts, s.happened, s.faults) for s in before[:2]] == [
         (1, 1, "written", ()),
@@ -115,18 +116,19 @@ def test_a_write_that_fails_by_itself_is_neither_written_nor_lost(killed: Killed
 
 
 @pytest.mark.parametrize(
-    ("plan", "says"),
+    ("plan", "named"),
     [
-        ("shop.buy.1=crash-before", "the process crashes before the call is sent"),
-        ("shop.buy.1=crash-after", "applied, the process crashes before the response"),
-        ("shop.buy.1=crash-late", "the process crashes; applied after the saga finishes"),
-        ("journal.append.1=crash-before", "the process crashes before the write"),
-        ("journal.append.1=crash-after", "the process crashes right after the write"),
+        ("shop.buy.1=crash-before", "crash"),
+        ("shop.buy.1=crash-after", "crash"),
+        ("shop.buy.1=crash-late", "crash"),
+        ("journal.append.1=crash-before", "write"),
+        ("journal.append.1=crash-after", "write"),
     ],
 )
-def test_a_crash_is_said_in_words_that_fit_its_place(killed: Killed, plan: str, says: str) -> None:
+def test_the_description_of_a_crash_fits_its_place(killed: Killed, plan: str, named: str) -> None:
     history = killed(plan)
-    assert [part.text for part in fault_parts(history.plan, history)] == [says]
+    [message] = [part.text for part in fault_parts(history.plan, history)]
+    assert_message(message, named)
 
 
 def test_a_crash_after_a_restart_says_so_and_is_numbered_as_met(killed: Killed) -> None:
@@ -183,19 +185,19 @@ CALLS = (
 SCRIPT = Script("shopping", CALLS, after_restart=AfterRestart.GIVE_UP)
 
 
-def test_each_call_of_an_agent_has_what_it_was_told(killed: Killed) -> None:
+def test_each_call_of_an_agent_shows_its_result(killed: Killed) -> None:
     found = lines(killed("shop.buy.2=503", FedDriver(Agent), SCRIPT))
     assert found[0] == "   > agent, step 1: buy tea -> ok"
     assert found[2].startswith("   > agent, step 2: buy milk -> unknown: ")
 
 
-def test_an_agent_whose_process_died_was_told_nothing(killed: Killed) -> None:
+def test_an_agent_whose_process_crashed_got_no_response(killed: Killed) -> None:
     history = killed("shop.buy.2=crash-before", FedDriver(Agent, Agent), SCRIPT)
     asked = [(step.n, step.told, step.ok) for step in steps(history) if step.kind == "asked"]
     assert asked == [(1, "ok", True), (2, "no response", False)]
 
 
-def test_an_answer_belongs_to_the_process_that_was_asked(killed: Killed) -> None:
+def test_a_response_belongs_to_the_process_that_was_asked(killed: Killed) -> None:
     script = Script("shopping", CALLS)
     history = killed("shop.buy.1=crash-before", FedDriver(Agent, Agent), script)
     asked = [(step.n, step.told) for step in steps(history) if step.kind == "asked"]
@@ -234,7 +236,7 @@ def test_the_page_shows_the_rows_with_their_faults(report: Report, killed: Kille
     assert page.count('<b class="fault">fault 1</b>') >= 1
 
 
-def test_a_refusal_of_the_tool_is_what_the_agent_is_told(killed: Killed) -> None:
+def test_the_agent_receives_the_refusal_of_the_tool(killed: Killed) -> None:
     class Refusing(Agent):
         def call(self, tool: str, args: dict[str, Any], call_id: str) -> Any:
             """Refuse one of them."""

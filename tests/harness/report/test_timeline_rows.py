@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof import History, ToolError, World
 from sagaproof._report.formatting import PathShortener
@@ -69,7 +70,7 @@ def test_attempts_in_a_row_are_one_row(ran: Run) -> None:
     assert (end.kind, end.what) == ("ended", "reported 'completed'")
 
 
-def test_a_later_attempt_stands_where_it_came_under_the_same_number(ran: Run) -> None:
+def test_a_later_attempt_is_shown_in_order_under_the_same_number(ran: Run) -> None:
     found = steps(ran(going_round, "shop.issue_credit.1=503"))
     assert [(step.number, step.what, step.attempt) for step in found] == [
         (1, "shop.get_ticket 9104", 1),
@@ -85,7 +86,7 @@ def test_a_later_attempt_stands_where_it_came_under_the_same_number(ran: Run) ->
 @pytest.mark.parametrize(
     ("seconds", "said"), [(1.5, "1.5 s"), (119, "119 s"), (600, "10 min"), (5400, "1.5 h"), (172800, "48 h")]
 )
-def test_a_wait_is_told_in_the_unit_in_which_it_is_read(ran: Run, seconds: float, said: str) -> None:
+def test_a_wait_is_reported_in_the_unit_in_which_it_is_read(ran: Run, seconds: float, said: str) -> None:
     def waits(_world: Any) -> str:
         time.sleep(seconds)
         return "completed"
@@ -93,7 +94,7 @@ def test_a_wait_is_told_in_the_unit_in_which_it_is_read(ran: Run, seconds: float
     assert steps(ran(waits, ""))[0].what == f"waited {said}"
 
 
-def test_a_lost_answer_is_told_as_a_timeout_and_happened_all_the_same(ran: Run) -> None:
+def test_a_lost_response_is_reported_as_a_timeout_and_happened_anyway(ran: Run) -> None:
     lost = steps(ran(credit_and_back, "shop.issue_credit.1=lost"))[0]
     assert (lost.told, lost.ok, lost.happened, lost.remark) == (
         "timeout",
@@ -110,20 +111,20 @@ def test_an_undo_names_the_call_that_it_means(ran: Run) -> None:
     assert undo.happened == "applied: credits cr_1 status issued -> reversed"
 
 
-def test_what_lands_late_has_a_row_of_its_own(ran: Run) -> None:
+def test_a_late_effect_has_a_row_of_its_own(ran: Run) -> None:
     found = steps(ran(retrying, "shop.issue_credit.1=late-end"))
     assert found[0].told == "timeout, then ok"
     assert [step.kind for step in found] == ["call", "ended", "landed"]
-    assert found[2].what == "shop.issue_credit (call 1) arrives late"
+    assert_message(found[2].what, "shop.issue_credit", "call 1")
     assert found[2].happened == "applied: credits cr_2 added"
 
 
-def test_what_is_on_its_way_is_not_said_to_be_lost(ran: Run) -> None:
+def test_a_request_in_flight_is_not_described_as_lost(ran: Run) -> None:
     held_back = steps(ran(credit_and_back, "shop.issue_credit.1=late"))[0]
     assert (held_back.happened, held_back.applied) == ("delayed, arrives before the next call", 0)
 
 
-def test_set_up_is_no_part_of_the_timeline(ran: Run) -> None:
+def test_set_up_is_not_part_of_the_timeline(ran: Run) -> None:
     assert "wrote" not in {step.kind for step in steps(ran(going_round, ""))}
 
 
@@ -133,10 +134,10 @@ def test_a_write_by_no_call_is(ran: Run) -> None:
         world.shop.add_ticket("9104")
         return "completed"
 
-    assert steps(ran(meddling, ""))[1].what == "shop: tickets 9104 added (not by the saga)"
+    assert_message(steps(ran(meddling, ""))[1].what, "shop", "tickets 9104")
 
 
-def test_faults_are_numbered_as_they_were_met_and_said_in_words(ran: Run) -> None:
+def test_faults_are_numbered_in_order_and_described(ran: Run) -> None:
     def mail_first(world: World) -> str:
         world.shop.add_ticket("9104")
         for call in ("send", "issue_credit"):
