@@ -93,7 +93,7 @@ def test_no_color_is_honoured(report: Report, monkeypatch: pytest.MonkeyPatch) -
     assert "\x1b[3" not in stream.getvalue()
 
 
-def test_missing_shards_are_named(report: Report) -> None:
+def test_errors_gaps_and_unexpected_findings_are_named(report: Report) -> None:
     scenario = report.scenarios[0].model_copy(
         update={"incomplete": ("check x was never reached",), "surplus": ("y [z]",), "expected_met": False}
     )

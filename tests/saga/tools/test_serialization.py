@@ -1,6 +1,7 @@
 """Arguments and answers keep their meaning on the way through the journal, or the tool or call is refused."""
 
 import io
+import itertools
 import json
 import math
 from collections.abc import Iterable
@@ -102,6 +103,7 @@ def runtime_of(*tools, journal=None):
         (Hidden, "note"),
         (Iterable[int], "value"),
     ],
+    ids=itertools.count(),  # the default id of a union depends on the Python version
 )
 def test_write_that_cannot_be_journalled_is_refused_when_declared(annotation, field):
     with raises_message(ToolMistake, "'act'", f"'{field}'"):
@@ -188,6 +190,7 @@ def test_converted_argument_is_not_converted_twice():
         (Line, Discounted(price=Decimal(1), percent=5)),
         (Annotated[str, PlainSerializer(lambda _: "***")], "abc"),
     ],
+    ids=itertools.count(),  # the default id of a union depends on the Python version
 )
 def test_value_that_would_change_is_refused_before_it_is_sent(annotation, value):
     sent = []
