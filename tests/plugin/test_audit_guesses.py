@@ -245,3 +245,50 @@ def test_a_database_that_cannot_be_declared_is_left_out(example):
 def test_the_scan_counts_commits_beside_an_external_write(example):
     ran = with_database(example, IN_TRANSACTION).run("--saga-scan", "-q").came_to(0, passed=2)
     ran.says("test_order: 2 writes", "database commit", "1 test makes several")
+
+
+# Requests that are no writes, and URLs that are not HTTP ------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("path", "field", "status"),
+    [("/authn/login", "user", 0), ("/issue", "grant_type", 0), ("/issue", "user", 1)],
+)
+def test_authenticating_is_no_write(example, path, field, status):
+    body = f"""
+        def run():
+            requests.post(f"{{URL}}{path}", data={{"{field}": "x"}}, timeout=5)
+            requests.post(f"{{URL}}/orders", timeout=5).raise_for_status()
+    """
+    ran = with_responses(example, body).run(*AUDIT).came_to(status, passed=1)
+    assert ("[ignored-failure]" in ran.output) == bool(status)
+
+
+def test_a_saga_that_only_fetches_a_token_is_not_explored(example):
+    body = """
+        def run():
+            requests.post(f"{URL}/issue", data={"grant_type": "password"}, timeout=5)
+    """
+    with_responses(example, body).run(*AUDIT).came_to(5, passed=1).does_not_say("Error")
+
+
+@pytest.mark.parametrize(("check", "status"), [("", 1), ("response.raise_for_status()", 0)])
+def test_the_made_up_scheme_of_requests_mock_gets_faults(example, check, status):
+    app = f"""
+        import requests
+
+        def run(url):
+            response = requests.post(url, json={{}}, timeout=5)
+            assert response.url == response.request.url == url
+            {check}
+    """
+    test = """
+        import app, requests_mock
+
+        def test_run():
+            with requests_mock.Mocker() as mock:
+                mock.post("mock://shop.test/orders", json={"id": "o1"})
+                app.run("mock://shop.test/orders")
+    """
+    ran = example({"app": app, "test_app": test}).run(*AUDIT).came_to(status, passed=1)
+    assert ("[ignored-failure]" in ran.output) == bool(status)

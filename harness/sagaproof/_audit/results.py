@@ -13,7 +13,7 @@ class Obstacle(StrEnum):
     ONLY_FAILURES = "reached only by tests of failures"
     OUTSIDE_SAGA = "reached only outside the call that was explored"
     ERROR = "in tests that could not be explored"
-    TIME = "left when the time ran out; raise it with --saga-seconds"
+    TIME = "left when the time ran out; raise it with --saga-seconds, or select fewer tests"
 
 
 class SiteResult(TypedDict):

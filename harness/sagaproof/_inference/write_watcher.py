@@ -30,7 +30,8 @@ from sagaproof._wire.verbs import effect_of
 
 _FIXTURE_CALLS: Final = frozenset({fixture_caller_name(), "_callSetUp", "_callTearDown", "_callCleanup"})
 _READ_PATH: Final = re.compile(
-    r"[/:_](search|query|lookup|token|validate|quotes?|preview|estimate|completions|embeddings)/?$"
+    r"[/:_](search|query|lookup|validate|quotes?|preview|estimate|completions|embeddings"
+    r"|token|log[-_]?in|sign[-_]?in|authenticate|introspect)/?$"  # a session is no business effect
 )
 _METHOD_IN_PATH: Final = re.compile(r"/(\w+\.\w+|[a-z]+[A-Z]\w+)$")
 """The end of a path such as `/api/users.list` or `/getUpdates`."""

@@ -401,7 +401,7 @@ _SPECIFIC: Final[dict[str, Callable[[Operation, Operations, Conduct], Iterator[s
 def _how_to_report(operations: Operations, level: str) -> str:
     if level == "basic":
         return "If the failure persists, let its exception reach the caller or log it at ERROR."
-    naming = "naming each effect that may be left by its id or key, or else by the order that it is for"
+    naming = "naming each effect that may be left by its id or key, or else by the record that it belongs to"
     if level == "standard":
         return f"If the failure persists, log it at ERROR (not WARNING) or send an alert, {naming}."
     alerts = [operation.full for operation in operations.values() if operation.escalates]

@@ -47,7 +47,8 @@ def record_test(project: Path, nodeid: str, *, force: bool) -> RecordedTest:
 
 def verify_test(project: Path, path: Path, source: str) -> str:
     """Explore a temporary copy of the file and return the verdict. Raises `UsageError` if it cannot run."""
-    draft = path.with_name(f"{path.stem}_draft_{os.getpid()}.py")
+    # If this process is killed, the file stays. With this name, pytest does not collect it by itself.
+    draft = path.with_name(f"draft_{path.stem}_{os.getpid()}.py")
     try:
         try:
             draft.write_text(source, encoding="utf-8")

@@ -24,3 +24,5 @@ def test_a_short_card_fits_and_still_has_its_id_and_its_plan(name):
     assert all(len(line) <= 80 for line in card if line.split()[0] not in ("replay", "-->"))
     assert f"[{problem.id}]" in "\n".join(card)
     assert problem.example.plan in card[-1]
+    with_guesses = problem.model_copy(update={"guesses": ("a", "b", "c"), "keep": "a command"})
+    assert len(problem_card(with_guesses, width=80, verbose=False)) <= 24

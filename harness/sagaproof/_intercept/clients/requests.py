@@ -58,7 +58,8 @@ def _send(original: Callable[..., Any], session: requests.Session, request: Any,
 def _send_by_adapter(
     original: Callable[..., Any], adapter: Any, request: Any, *args: Any, **options: Any
 ) -> Any:
-    url = urlsplit(request.url)
+    outgoing = _as_http(adapter, request)
+    url = urlsplit(outgoing.url)
     is_mock = unpatched(original) is not _real_send() and BACKEND.get() is send_over_socket
     target = Target.http(request.method, url.scheme, url.hostname or "", url.port, url.path)
     if not is_mock or url.scheme not in {"http", "https"} or handler_for(target) is None:
@@ -70,7 +71,8 @@ def _send_by_adapter(
     try:
         if is_real:
             return _real_send()(adapter, request, *args, **options)
-        return _mounted_adapter(request.url).send(request, *args, **options)
+        response = _mounted_adapter(outgoing.url).send(outgoing, *args, **options)
+        response.url, response.request = request.url, request
     except requests.RequestException as error:
         # urllib3 takes any `OSError` for a broken connection, also one that the mock is meant to raise.
         wrapped = error.args[0] if error.args else None
@@ -80,6 +82,21 @@ def _send_by_adapter(
         raise
     finally:
         BACKEND.reset(token)
+    return response
+
+
+def _as_http(adapter: Any, request: Any) -> Any:
+    """Return the request with an HTTP URL. requests-mock's manual suggests the made-up scheme `mock://`.
+
+    Other adapters keep their scheme, since it may select a real transport, such as a Unix socket.
+    """
+    url = urlsplit(request.url)
+    is_requests_mock = isinstance(adapter, getattr(sys.modules.get("requests_mock"), "Adapter", ()))
+    if url.scheme in {"http", "https"} or not url.hostname or not is_requests_mock:
+        return request
+    copy = request.copy()
+    copy.url = url._replace(scheme="https").geturl()
+    return copy
 
 
 def _real_send() -> Any:

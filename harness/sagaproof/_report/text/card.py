@@ -15,8 +15,9 @@ from sagaproof._report.text.trace import short_trace_lines, trace_lines
 _SLUG_WIDTH: Final = 27
 _PLACES_MAX: Final = 3
 _SOURCE_MIN: Final = 20
-_TRACE_LINES: Final = 10
-"""With this many lines for its run, a problem fits on half of a terminal that has 48."""
+_HALF_SCREEN: Final = 24
+_TRACE_LINES_MIN: Final = 5
+_TRACE_LINES_MAX: Final = 10
 
 _NEEDS_EVIDENCE: Final = {
     Mistake.INCOMPLETE_ESCALATION,
@@ -32,14 +33,21 @@ def problem_card(problem: ProblemPart, *, width: int = 100, verbose: bool = True
 
     Without `verbose`, it has only the main places and rows, and neither its checks nor a regression test.
     """
-    width, example = max(width, 40), problem.example
-    lines = _wrapped(f" {problem.severity}: ", f"{problem.title} [{problem.id}]", width)
-    lines += _locations(problem.locations, width, verbose=verbose)
+    width = max(width, 40)
+    head = _wrapped(f" {problem.severity}: ", f"{problem.title} [{problem.id}]", width)
+    head += _locations(problem.locations, width, verbose=verbose)
+    tail = _result_and_fix(problem, width, verbose=verbose)
     if verbose:
-        lines += trace_lines(example, width=width)
-    else:
-        lines += short_trace_lines(example, width=width, room=_TRACE_LINES)
-    lines += _wrapped("   result  ", example.says, width)
+        return [*head, *trace_lines(problem.example, width=width), *tail]
+    # The run is the only part that can be shortened, so it gets the lines that are left.
+    room = _HALF_SCREEN - len(head) - len(tail)
+    room = max(_TRACE_LINES_MIN, min(room, _TRACE_LINES_MAX))
+    return [*head, *short_trace_lines(problem.example, width=width, room=room), *tail]
+
+
+def _result_and_fix(problem: ProblemPart, width: int, *, verbose: bool) -> list[str]:
+    example = problem.example
+    lines = _wrapped("   result  ", example.says, width)
     is_diagnosed = problem.id in set(Mistake)  # otherwise the title only names a check
     if verbose or problem.id in _NEEDS_EVIDENCE or not is_diagnosed:
         lines += _wrapped("   because ", example.because, width)
