@@ -139,7 +139,8 @@ def test_the_table_in_the_docstring_is_the_api() -> None:
 def test_a_finalized_invoice_is_voided_and_nothing_is_left_of_it(world: WorldHandle) -> None:
     direct = world.direct.billing
     invoice = direct.create_invoice(customer="ada", total=5000)["id"]
-    assert left_different(world) == [f"billing.invoices[{invoice}] was added"]
+    [difference] = left_different(world)
+    assert_message(difference, f"billing.invoices[{invoice}]", "added")
     assert direct.finalize_invoice(invoice_id=invoice)["status"] == "open"
     assert direct.void_invoice(invoice_id=invoice)["status"] == "void"
     assert left_different(world) == []
@@ -167,7 +168,8 @@ def test_a_draft_that_was_finalized_is_never_a_draft_again(world: WorldHandle) -
     with pytest.raises(ToolError, match="409 not_draft"):
         world.direct.billing.delete_invoice(invoice_id="draft")
     world.direct.billing.void_invoice(invoice_id="draft")
-    assert left_different(world) == ["billing.invoices[draft] was removed"]
+    [difference] = left_different(world)
+    assert_message(difference, "billing.invoices[draft]", "removed")
 
 
 def test_a_deleted_invoice_is_not_found_any_more(world: WorldHandle) -> None:
@@ -254,7 +256,8 @@ def test_refunds_add_up_to_the_capture_and_no_further(world: WorldHandle) -> Non
 def test_a_part_that_was_refunded_does_not_undo_the_whole(world: WorldHandle) -> None:
     payment = world.direct.billing.charge(customer="ada", amount=700)["id"]
     world.direct.billing.refund_payment(payment_id=payment, amount=699)
-    assert left_different(world) == [f"billing.payments[{payment}] was added"]
+    [difference] = left_different(world)
+    assert_message(difference, f"billing.payments[{payment}]", "added")
     world.direct.billing.refund_payment(payment_id=payment)
     assert left_different(world) == []
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from tests.messages import raises_message
+from tests.messages import assert_message, raises_message
 from tests.seeds import property_settings
 
 import sagaproof_fakes.ledger
@@ -181,7 +181,8 @@ def test_an_account_without_overdraft_never_falls_below_what_is_held(world: Worl
 def test_a_reversal_leaves_no_difference_and_a_longer_history(world: WorldHandle) -> None:
     before, entries = balances(world.ledger), len(world.ledger.entries)
     transfer = world.direct.ledger.post_transfer(debit="cash", credit="sales", amount=700)["id"]
-    assert left_different(world) == [f"ledger.transfers[{transfer}] was added"]
+    [difference] = left_different(world)
+    assert_message(difference, f"ledger.transfers[{transfer}]", "added")
     world.direct.ledger.reverse_transfer(transfer_id=transfer)
     assert left_different(world) == []
     assert balances(world.ledger) == before
@@ -255,7 +256,8 @@ def test_nothing_is_left_of_a_pending_transfer_that_was_posted_and_reversed(worl
 def test_a_pending_transfer_that_was_there_before_is_used_up(world: WorldHandle) -> None:
     transfer = world.direct.ledger.post_pending(pending_id="tr_2")["id"]
     world.direct.ledger.reverse_transfer(transfer_id=transfer)
-    assert left_different(world) == ["ledger.transfers[tr_2] was removed"]
+    [difference] = left_different(world)
+    assert_message(difference, "ledger.transfers[tr_2]", "removed")
 
 
 def test_only_a_simple_pending_transfer_is_posted_in_part(world: WorldHandle) -> None:

@@ -6,6 +6,7 @@ import itertools
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._model.diff import Difference, changed_fields, differences
 from sagaproof._model.effect import Change, Effect
@@ -38,8 +39,10 @@ VOID = {"place": "here", "status": "void"}
 
 
 def test_a_new_row_and_a_dropped_one_are_each_one_difference() -> None:
-    assert diff(applied(change(None, HERE))) == ["shop.orders[o_1] was added"]
-    assert diff(applied(change(HERE, None))) == ["shop.orders[o_1] was removed"]
+    [difference] = diff(applied(change(None, HERE)))
+    assert_message(difference, "shop.orders[o_1]", "added")
+    [difference] = diff(applied(change(HERE, None)))
+    assert_message(difference, "shop.orders[o_1]", "removed")
 
 
 def test_a_changed_field_is_named_with_both_values() -> None:
@@ -69,8 +72,10 @@ def test_versions_and_times_do_not_count() -> None:
 def test_a_void_row_is_no_row() -> None:
     assert diff(applied(change(None, HERE)), applied(change(HERE, VOID))) == []
     assert diff(applied(change(None, VOID))) == []
-    assert diff(applied(change(HERE, VOID))) == ["shop.orders[o_1] was removed"]
-    assert diff(applied(change(VOID, HERE))) == ["shop.orders[o_1] was added"]
+    [difference] = diff(applied(change(HERE, VOID)))
+    assert_message(difference, "shop.orders[o_1]", "removed")
+    [difference] = diff(applied(change(VOID, HERE)))
+    assert_message(difference, "shop.orders[o_1]", "added")
     assert diff(applied(change(VOID, {**VOID, "status": "cancelled"}))) == []
 
 
@@ -102,7 +107,8 @@ def test_a_field_that_another_writer_changed_is_not_ours_to_put_back() -> None:
 
 
 def test_a_row_that_another_writer_changed_and_we_had_made_is_still_ours() -> None:
-    assert diff(applied(change(None, HERE)), wrote(HERE, THERE)) == ["shop.orders[o_1] was added"]
+    [difference] = diff(applied(change(None, HERE)), wrote(HERE, THERE))
+    assert_message(difference, "shop.orders[o_1]", "added")
 
 
 @pytest.mark.parametrize("gone", [None, VOID])

@@ -47,7 +47,7 @@ MADE: list[Callable[[], Any]] = [
 
 
 @pytest.mark.parametrize("make", MADE)
-def test_values_made_the_same_way_are_equal(make: Callable[[], Any]) -> None:
+def test_values_made_the_same_way_are_alike(make: Callable[[], Any]) -> None:
     one, other = make(), make()
 
     assert one != other
@@ -56,7 +56,7 @@ def test_values_made_the_same_way_are_equal(make: Callable[[], Any]) -> None:
 
 
 @pytest.mark.parametrize(("one", "other"), [(1, 2), (Told("a"), Told("b")), ({"a": Told("a")}, {"a": None})])
-def test_values_that_look_different_are_not_equal(one: object, other: object) -> None:
+def test_values_that_look_different_are_not_alike(one: object, other: object) -> None:
     assert not alike(one, other)
     assert steady(one) != steady(other)
 
