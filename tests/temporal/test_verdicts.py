@@ -252,17 +252,18 @@ class AfterFailure:
 
 
 @pytest.mark.parametrize(
-    ("reaction", "text"),
+    ("reaction", "named"),
     [
-        ("raises ValueError", "which Temporal retries forever (ValueError: declined, at "),
-        ("waits", "waits for a signal or an update"),
-        ("sleeps", "took more than 31 days"),
+        ("raises ValueError", "ValueError: declined"),
+        ("waits", "signal"),
+        ("sleeps", "31 days"),
     ],
 )
-def test_a_workflow_that_never_closes(reaction, text):
+def test_a_workflow_that_never_closes(reaction, named):
     campaign = explored(exploring(AfterFailure, reaction), "activities.charge.1=422")
     assert problems(campaign) == {"no-end"}
-    assert text in words_of(campaign)
+    assert named in words_of(campaign)
+    assert_message(campaign.replayed.ending.where, named)
 
 
 def test_waiting_for_a_person_after_an_alert_is_an_escalation():

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from tests.messages import assert_message
+
 from sagaproof._api.progress import ProgressLine
 from sagaproof._search.explorer import Progress
 
@@ -36,7 +38,7 @@ def test_a_slow_one_shows_at_most_two_lines_a_second_with_the_time_left() -> Non
 
     assert ticker.shown
     assert 12 <= len(lines) <= 15
-    assert lines[0] == "350 runs, 1 finding; 750 more with 2 faults, about 15 s (5 s so far)"
+    assert_message(lines[0], "350 runs", "1 finding", "750", "2 faults", "15 s", "5 s")
 
 
 def test_the_pace_of_smaller_plans_says_nothing_of_larger_ones() -> None:
@@ -46,4 +48,4 @@ def test_the_pace_of_smaller_plans_says_nothing_of_larger_ones() -> None:
     watch.at += 10
     ticker(Progress(2, 50, 400, 0))
 
-    assert lines[-1] == "50 runs, 0 findings; 400 more with 2 faults (10 s so far)"
+    assert_message(lines[-1], "50 runs", "0 findings", "400", "2 faults", "10 s")

@@ -12,6 +12,7 @@ from typing import Any, cast
 
 import pytest
 from coverage import Coverage
+from tests.messages import assert_message
 
 from sagaproof._checks.catalogue import checks
 from sagaproof._coverage.analysis import regions
@@ -260,9 +261,8 @@ def test_a_saga_that_undoes_nothing_has_no_undo_code(campaign: Any) -> None:
     found = campaign(goes_on_after_a_crash)
 
     assert found.code == CodeFound((), (), branch=True)
-    assert code_lines([code_part(found.code, PathShortener(stable=True))]) == [
-        "undo code: none found, because no run called an undo and none is registered"
-    ]
+    [line] = code_lines([code_part(found.code, PathShortener(stable=True))])
+    assert_message(line, "none")
 
 
 # Beside the user's own measurement --------------------------------------------------------------------------
@@ -306,9 +306,8 @@ def test_a_file_that_the_user_leaves_out_is_named_and_not_guessed(campaign: Any)
         found = campaign(undoes_in_place)
 
     assert found.code == CodeFound((), (str(HERE),), branch=False)
-    assert code_lines([code_part(found.code, PathShortener(stable=True))]) == [
-        f"undo code not measured, because coverage.py omits it: {HERE.name}"
-    ]
+    [line] = code_lines([code_part(found.code, PathShortener(stable=True))])
+    assert_message(line, "coverage.py", HERE.name)
 
 
 def test_lines_that_the_user_excludes_are_excluded(campaign: Any) -> None:

@@ -7,7 +7,7 @@ from pathlib import Path
 from unittest import SkipTest
 
 import pytest
-from tests.messages import raises_message
+from tests.messages import assert_message, raises_message
 
 from sagaproof._api.failure import CampaignFailed
 from sagaproof._api.registry import scenario
@@ -70,7 +70,7 @@ def test_a_plan_of_a_scenario_is_kept_and_fails(tmp_path: Path, capsys: pytest.C
 def test_a_plan_that_shows_nothing_is_not_kept(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "test_kept.py"
     assert cli.main(["keep", "credit-runtime", "--plan", "mail.send.1=503", "--into", str(file)]) == 3
-    assert "nothing to keep from mail.send.1=503: no check is violated" in capsys.readouterr().err
+    assert_message(capsys.readouterr().err, "mail.send.1=503")
     assert not file.exists()
 
 

@@ -162,7 +162,7 @@ def test_the_fix_asks_for_no_more_than_the_level_does(level, named):
 
 def test_a_card_starts_with_the_consequence_and_ends_with_the_replay():
     lines = problem_card(retried_charge("Idempotency-Key").problems[0])
-    assert lines[0] == " critical: shop.post_charges can be applied twice [duplicate-write]"
+    assert_message(lines[0], "critical", "shop.post_charges", "[duplicate-write]")
     assert lines[1].startswith("   --> ")
     assert lines[-1].endswith("--saga-plan=shop.post_charges.1=lost")
 

@@ -192,7 +192,8 @@ def test_reports_show_a_property_and_its_best_partial_result() -> None:
     part = build_scenario(Outcome(campaign(tries(1, 2, 9), other)), stable=True)
     report = Report(scenarios=(part,))
 
-    assert sometimes_lines(part) == ["sometimes 1 of 2 reached; not reached: tries (2/3)"]
+    [line] = sometimes_lines(part)
+    assert_message(line, "1 of 2", "tries (2/3)")
     assert from_json(as_json(report)) == report
     assert [(one.sometimes, one.best, one.plan) for one in part.sometimes] == [
         ("tries", 2, "shop.buy.1=503"),

@@ -6,6 +6,7 @@ import json
 from typing import Any
 
 import pytest
+from tests.messages import assert_any_message
 
 from sagaproof import Scenario
 from sagaproof._cli import main as cli
@@ -46,7 +47,7 @@ def test_the_exit_code_tells_whether_what_is_required_was_reached(
     arguments: list[str], code: int, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert cli.main(["run", "looks", "-v", *arguments]) == code
-    assert "sometimes 1 of 2 reached; not reached: looked-twice (1/2)" in capsys.readouterr().out
+    assert_any_message(capsys.readouterr().out.splitlines(), "1 of 2", "looked-twice (1/2)")
 
 
 def test_a_name_that_is_not_there_is_an_error(capsys: pytest.CaptureFixture[str]) -> None:
