@@ -46,7 +46,7 @@ class SagaproofError(Exception):
 
     def __str__(self) -> str:
         text = f"{self.what} ({self.where})" if self.where else self.what
-        return printable(f"{text}. {self.advice}" if self.advice else text)
+        return printable(f"{text.removesuffix('.')}. {self.advice}" if self.advice else text)
 
     def __reduce__(self) -> tuple[object, ...]:
         return _rebuild, (type(self), self.what, self.where, self.advice), {"run": self.run}

@@ -65,7 +65,7 @@ def read_project_options(folder: Path) -> ProjectOptions:
     except FileNotFoundError:
         return ProjectOptions()
     except (OSError, ValueError) as error:
-        raise UsageError(f"{path} cannot be read: {error}", advice="Fix its syntax.") from error
+        raise UsageError(f"{path} cannot be read: {error}", advice="Correct the file.") from error
     table = tool.get("sagaproof", {}) if isinstance(tool, dict) else {}
     if not isinstance(table, dict):
         raise UsageError("tool.sagaproof is not a table", where=str(path), advice="Write [tool.sagaproof].")

@@ -52,7 +52,7 @@ def _read(path: Path) -> tuple[str, list[Known]]:
         ) from error
     except (OSError, ValueError) as error:
         raise UsageError(
-            f"baseline {path} cannot be read: {reason(error)}", advice="Fix its syntax."
+            f"baseline {path} cannot be read: {reason(error)}", advice="Correct the file."
         ) from error
     unknown = [key for key in table if key != "known"]
     if unknown:

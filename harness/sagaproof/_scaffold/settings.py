@@ -82,7 +82,7 @@ def _section(path: Path, text: str, header: str) -> dict[str, Any] | None:
         parser = configparser.RawConfigParser(strict=False)
         parser.read_string(text)
     except (ValueError, configparser.Error) as error:
-        raise UsageError(f"{path} cannot be read: {error}", advice="Fix its syntax.") from error
+        raise UsageError(f"{path} cannot be read: {error}", advice="Correct the file.") from error
     return dict(parser[header]) if parser.has_section(header) else None
 
 

@@ -78,7 +78,7 @@ def _backend(spec: DatabaseSpec, target: Any) -> Backend:
     of_package = openers.get(_package(target))
     if of_package is None:
         raise spec.error(
-            f"a {type(target).__name__} is not a database",
+            f"an object of type {type(target).__name__} is not a database",
             "Pass a SQLAlchemy engine or session, django.db.connection, a connection of a driver, "
             "a path or a URL.",
         )
@@ -120,7 +120,9 @@ def _postgresql(
 
 def _of_driver(spec: DatabaseSpec, connection: Any) -> Backend:
     if link_of(connection) is None:
-        raise spec.error(f"a {type(connection).__name__} is not a database", "Pass a connection or a URL.")
+        raise spec.error(
+            f"an object of type {type(connection).__name__} is not a database", "Pass a connection or a URL."
+        )
     return backend_behind(spec, connection, is_enclosed=False)
 
 
