@@ -292,3 +292,36 @@ def test_the_made_up_scheme_of_requests_mock_gets_faults(example, check, status)
     """
     ran = example({"app": app, "test_app": test}).run(*AUDIT).came_to(status, passed=1)
     assert ("[ignored-failure]" in ran.output) == bool(status)
+
+
+def test_a_problem_in_a_shared_client_names_every_operation_that_has_it(example):
+    app = """
+        import requests
+
+        def request(path):
+            requests.post(f"https://shop.test{path}", timeout=5)
+
+        def post(path):
+            request(path)
+
+        def order():
+            post("/orders")
+
+        def ship():
+            post("/parcels")
+    """
+    test = """
+        from unittest.mock import patch
+        import app, pytest
+
+        @pytest.mark.parametrize("name", ["order", "ship"])
+        def test_it(name):
+            with patch("requests.post") as post:
+                post.return_value.status_code = 200
+                getattr(app, name)()
+    """
+    project = example({"app": app, "test_app": test})
+
+    ran = project.run(*AUDIT).says("shop.post_orders").shows(r"also +shop.post_parcels")
+    assert ran.output.count("[ignored-failure]") == 1
+    project.run("--saga-audit", "-v").shows(r"also +shop.post_parcels: .*--from-test .*\[ship\]")

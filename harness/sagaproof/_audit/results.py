@@ -11,7 +11,7 @@ class Obstacle(StrEnum):
 
     NO_PASSING_TEST = "reached only by tests that did not pass"
     ONLY_FAILURES = "reached only by tests of failures"
-    OUTSIDE_SAGA = "reached only outside the call that was explored"
+    OUTSIDE_SAGA = "reached only outside the call that was explored; add a test for each (-v lists them)"
     ERROR = "in tests that could not be explored"
     TIME = "left when the time ran out; raise it with --saga-seconds, or select fewer tests"
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from typing import Final
+from typing import Final, NamedTuple
 
 from sagaproof._audit.results import Obstacle, Results, TestResult
 from sagaproof._checks.mistakes import impact_order
@@ -14,9 +14,17 @@ from sagaproof._report.schema import ProblemPart
 from sagaproof._report.text.card import details_hint, place_of, problem_card
 
 _REASON_MAX: Final = 200
+_ALSO_MAX: Final = 3
 
 
-def ranked_problems(tests: Iterable[TestResult]) -> list[ProblemPart]:
+class Listed(NamedTuple):
+    """A problem, and those that other tests show at the same lines but for other operations, by operation."""
+
+    problem: ProblemPart
+    also: dict[str, ProblemPart]
+
+
+def ranked_problems(tests: Iterable[TestResult]) -> list[Listed]:
     """Return the problems of all tests, each once. Those that rest on a guess come last."""
     problems = [ProblemPart.model_validate_json(text) for test in tests for text in test["problems"]]
     problems.sort(
@@ -28,24 +36,42 @@ def ranked_problems(tests: Iterable[TestResult]) -> list[ProblemPart]:
             problem.keep,
         )
     )
-    listed: set[tuple[str, str]] = set()
+    by_place: dict[tuple[str, str], Listed] = {}
     unique = []
     for problem in problems:
         places = {(problem.id, place_of(location)) for location in problem.locations} or {
             (problem.id, problem.keep)
         }
-        if not places <= listed:
-            unique.append(problem)
-            listed |= places
+        if not places <= by_place.keys():
+            unique.append(Listed(problem, {}))
+            for place in places:
+                by_place.setdefault(place, unique[-1])
+            continue
+        # One line of a client can send many operations, and the example may be the most harmless of them.
+        for location in problem.locations:
+            listed = by_place[problem.id, place_of(location)]
+            if location.operation not in {shown.operation for shown in listed.problem.locations}:
+                listed.also.setdefault(location.operation, problem)
     return unique
+
+
+def _also_lines(also: dict[str, ProblemPart], *, verbose: bool) -> Iterator[str]:
+    if verbose:
+        yield from (f"   also    {operation}: {problem.keep}" for operation, problem in also.items())
+    elif len(also) > _ALSO_MAX:
+        yield f"   also    {len(also)} other operations have this problem; -v lists them"
+    elif also:
+        yield f"   also    {', '.join(also)}"
 
 
 def summary_lines(results: Results, *, width: int, verbose: bool) -> Iterator[str]:
     """Yield the problems, a line for each test that could not be explored, and the totals."""
     tests = sorted(results["tests"], key=lambda test: test["nodeid"])
-    problems = ranked_problems(tests)
-    for problem in problems:
+    problems = []
+    for problem, also in ranked_problems(tests):
+        problems.append(problem)
         yield from problem_card(problem, width=width, verbose=verbose)
+        yield from _also_lines(also, verbose=verbose)
         yield ""
     if problems and not verbose:
         yield details_hint(problems)
@@ -70,7 +96,7 @@ def summary_lines(results: Results, *, width: int, verbose: bool) -> Iterator[st
 def replay_summary(test: TestResult, plan: str, *, width: int) -> Iterator[str]:
     """Yield the problems of a replay, or else its trace."""
     problems = ranked_problems([test])
-    for problem in problems:
+    for problem, _ in problems:
         yield from problem_card(problem, width=width)
     yield from test["trace"]
     if problems or test["trace"]:
