@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Self
 
 import pytest
-from tests.messages import assert_message
+from tests.messages import assert_any_message, assert_message
 
 # Nested runs in this process find these loaded, instead of loading them anew each time.
 import sagaproof._cli.main
@@ -72,6 +72,19 @@ SHOP = '''
             return "compensated"
 '''
 
+_EXPLORED_TOTALS = (
+    r"(?P<tests>\d+) explored tests?: (?P<clean>\d+) clean"
+    r"(?:, (?P<known>\d+) with known problems)?(?:, (?P<with_problems>\d+) with problems)?"
+    r"(?:, (?P<incomplete>\d+) incomplete)?; (?P<runs>\d+) runs?, (?P<problems>\d+) problems?"
+)
+_AUDIT_TOTALS = (
+    r"^(?P<problems>\d+) problems?(?:, of which (?P<guessed>\d+) rests? on a guess)?"
+    r"(?:; (?P<known>\d+) more in the baseline)?\n"
+    r"(?P<sites>\d+) call sites? explored in (?P<runs>\d+) runs?, (?P<unexplored>\d+) not explored$"
+)
+_REPLAY_RESULT = r"(?:no|(?P<problems>\d+)) problems?(?: from (?P<findings>\d+) findings?)? in the replay of "
+_ALL_PLANS_PASSED = r"  no problems in \d+ runs \(all \d+ plans with up to (?P<faults>\d+) faults?: "
+
 
 @dataclass
 class Ran:
@@ -91,6 +104,10 @@ class Ran:
     @property
     def errors(self) -> str:
         return self.result.stderr.str()
+
+    @property
+    def audit_runs(self) -> int:
+        return self._numbers(_AUDIT_TOTALS)["runs"]
 
     def came_to(self, returncode: int | None = None, **outcomes: int) -> Self:
         """The numbers of passed, failed, ... tests, those of none left out; none where no test was run."""
@@ -121,6 +138,48 @@ class Ran:
         assert error, printed
         assert_message(error[1].replace(str(self.folder), "<project>"), *values, varying=varying)
         return self
+
+    def reports_incomplete(self, *values: str, varying: str | None = None) -> Self:
+        """Apply `assert_message` to the reason why the first incomplete test failed."""
+        reason = re.search(r"^incomplete: (.+)", self.output, re.MULTILINE)
+        assert reason, self.output
+        assert_message(reason[1], *values, varying=varying)
+        return self
+
+    def prints_line(self, *values: object, varying: str | None = None) -> Self:
+        """Apply `assert_any_message` to the printed lines, without pytest's truncated summary of failures."""
+        printed = f"{self.errors}\n{self.output}".replace(str(self.folder), "<project>")
+        lines = [line.strip() for line in printed.splitlines() if not line.startswith("FAILED ")]
+        assert_any_message(list(dict.fromkeys(lines)), *values, varying=varying)
+        return self
+
+    def explored(self, **expected: int) -> Self:
+        """Compare numbers in the totals of explored tests."""
+        return self._has_numbers(_EXPLORED_TOTALS, expected)
+
+    def audited(self, **expected: int) -> Self:
+        """Compare numbers in the totals of an audit."""
+        return self._has_numbers(_AUDIT_TOTALS, expected)
+
+    def replayed(self, plan: str, **expected: int) -> Self:
+        """Compare numbers in the result of replaying `plan`."""
+        return self._has_numbers(_REPLAY_RESULT + re.escape(plan or "no fault"), expected)
+
+    def passed_all_plans(self, test: str, *, faults: int) -> Self:
+        """Assert that the verbose line of `test` reports a complete exploration without problems."""
+        return self._has_numbers(re.escape(test) + _ALL_PLANS_PASSED, {"faults": faults})
+
+    def _has_numbers(self, pattern: str, expected: Mapping[str, int]) -> Self:
+        numbers = self._numbers(pattern)
+        assert {name: numbers[name] for name in expected} == expected, self.output + self.errors
+        return self
+
+    def _numbers(self, pattern: str) -> dict[str, int]:
+        """Return the named groups of the first match. A part that is not printed counts as 0."""
+        printed = f"{self.output}\n{self.errors}"
+        found = re.search(pattern, printed, re.MULTILINE)
+        assert found, f"{pattern!r} is not in\n{printed}"
+        return {name: int(number) for name, number in found.groupdict("0").items()}
 
     def does_not_say(self, *texts: str) -> Self:
         for text in texts:

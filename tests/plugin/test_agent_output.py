@@ -1,5 +1,9 @@
 """The failure of an agent is short by default, and complete with -v."""
 
+import re
+
+from tests.messages import assert_any_message, assert_message
+
 import sagaproof._api.agent_machine  # noqa: F401  # a nested run would unload half of Hypothesis afterwards
 
 AGENT = """
@@ -74,7 +78,9 @@ def test_a_long_script_shows_only_the_tool_calls_that_matter(example):
     script = 'Script("long", (*THINKING, ToolCall("credit", {})), give_up_after=10)'
     card = card_in(output_of(example, SCRIPTED.replace("SCRIPT", script)))
     assert len(card.splitlines()) <= 12
-    assert "... 9 more rows ...\n   > agent, step 10: credit" in card
+    omitted = re.search(r"\.\.\. .*\n   > agent, step 10: credit", card)
+    assert omitted, card
+    assert_message(omitted[0], 9)
     assert "replay  pytest" in card
 
 
@@ -94,4 +100,4 @@ def test_an_interrupted_machine_shows_what_it_has_found(example):
     interrupted = MACHINE.replace('print("chatter")', "if self._session.seen: raise KeyboardInterrupt")
     output = example({"test_it": AGENT + interrupted}).run("-rN", apart=True).came_to(2).output
     assert "billing.issue_credit" in card_in(output)
-    assert "interrupted, so examples may not be shrunk" in output
+    assert_any_message(output.splitlines(), "interrupted", "shrunk", varying=r"\d+")

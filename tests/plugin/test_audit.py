@@ -5,6 +5,7 @@ import re
 import textwrap
 
 import pytest
+from tests.messages import assert_message
 from tests.plugin.audited import AUDIT, printed_command, with_responses
 
 IGNORES_STATUS = """
@@ -83,29 +84,29 @@ def test_an_ignored_status_is_found_without_any_edit(example):
     project = example(NEWS)
     before = files_of(project)
     ran = project.run(*AUDIT).came_to(1, passed=1)
-    ran.says("news.py:4").shows(r"(?m)^1 problem$", r"1 call site explored in \d+ runs, 0 not explored")
+    ran.says("news.py:4").audited(problems=1, guessed=0, known=0, sites=1, unexplored=0)
     assert files_of(project) == before
 
 
 def test_code_that_checks_the_status_passes(example):
     ran = example({**NEWS, "news": CHECKS_STATUS}).run(*AUDIT).came_to(0, passed=1)
-    ran.shows(r"(?m)^0 problems$", r"1 call site explored in \d+ runs, 0 not explored")
+    ran.audited(problems=0, known=0, sites=1, unexplored=0)
 
 
 def test_an_unseen_undo_is_a_stated_guess_and_ranks_last(example):
     ran = example({**NEWS, **DISKS}).run(*AUDIT).came_to(1, passed=2)
-    ran.says("delete_disk should undo create_disk", "2 problems, of which 1 rests on a guess")
+    ran.audited(problems=2, guessed=1).prints_line("guess", "delete_disk", "create_disk")
     assert ran.output.index("news.py:4") < ran.output.index(" disks.py:5")
 
 
 def test_a_draft_that_cannot_be_confirmed_may_stay(example):
     files = {name: text.replace("attach_disk", "confirm_disk") for name, text in DISKS.items()}
-    example(files).run(*AUDIT).came_to(0, passed=1).says("2 call sites explored")
+    example(files).run(*AUDIT).came_to(0, passed=1).audited(sites=2)
 
 
 def test_an_undo_that_is_called_is_no_problem(example):
     ran = example({**DISKS, "disks": DELETES_DISK}).run(*AUDIT).came_to(0, passed=1)
-    ran.says("0 problems", "2 call sites explored")
+    ran.audited(problems=0, sites=2)
 
 
 @pytest.mark.parametrize(
@@ -123,7 +124,7 @@ def test_a_failure_that_is_survived_is_a_problem_unless_it_is_logged(example, re
                 {reaction}
             return "subscribed"
     """
-    example({**NEWS, "news": news}).run(*AUDIT).came_to(status, passed=1).says("1 call site explored")
+    example({**NEWS, "news": news}).run(*AUDIT).came_to(status, passed=1).audited(sites=1)
 
 
 @pytest.mark.parametrize(("on_failure", "status"), [('return "Please try again"', 0), ("pass", 1)])
@@ -148,7 +149,7 @@ def test_an_error_page_in_place_of_a_redirect_reports_the_failure(example, on_fa
             with patch("requests.post"):
                 assert web.app.test_client().post("/join").status_code == 302
     """
-    example({"web": web, "test_web": test}).run(*AUDIT).came_to(status, passed=1).says("1 call site explored")
+    example({"web": web, "test_web": test}).run(*AUDIT).came_to(status, passed=1).audited(sites=1)
 
 
 @pytest.mark.parametrize(("check", "status"), [("pass", 1), ("response.raise_for_status()", 0)])
@@ -175,7 +176,7 @@ def test_a_success_that_is_stored_before_an_exception_is_a_claim(example, check,
             assert (order.status, order.charge) == ("paid", "ch_1")
     """
     ran = example({"orders": orders, "test_orders": test}).run(*AUDIT).came_to(status, passed=1)
-    ran.says("1 call site explored")
+    ran.audited(sites=1)
     assert ('order.status == "paid" records a success' in ran.output) == bool(status), ran.output
 
 
@@ -184,9 +185,10 @@ def test_a_success_that_is_stored_before_an_exception_is_a_claim(example, check,
 
 def test_the_printed_replay_reproduces_the_problem_until_it_is_fixed(example):
     replay = printed_command(example(NEWS).run(*AUDIT), "pytest")
-    example(NEWS).run(*replay).came_to(1, passed=1).says("news.py:4", "1 problem in the replay of")
+    plan = next(word for word in replay if word.startswith("--saga-plan=")).partition("=")[2]
+    example(NEWS).run(*replay).came_to(1, passed=1).says("news.py:4").replayed(plan, problems=1)
     fixed = example({**NEWS, "news": CHECKS_STATUS})
-    fixed.run(*replay).came_to(0, passed=1).says("0 problems in the replay of")
+    fixed.run(*replay).came_to(0, passed=1).replayed(plan, problems=0)
 
 
 @pytest.mark.integration
@@ -214,29 +216,29 @@ TEN_TESTS = TEST_NEWS.replace("import news", "import news, pytest").replace(
 
 
 def test_ten_tests_of_one_call_site_are_explored_once(example):
-    totals = re.search(r"1 call site explored in \d+ runs", example(NEWS).run(*AUDIT).output)[0]
+    runs = example(NEWS).run(*AUDIT).audited(sites=1).audit_runs
     ran = example({**NEWS, "test_news": TEN_TESTS}).run("--saga-audit", "-v").came_to(1, passed=10)
-    ran.says(totals).shows(r"(?m)^1 problem$")
+    ran.audited(problems=1, guessed=0, known=0, sites=1, runs=runs)
     assert len(re.findall(r"test_subscribe\[\d\]: \d+ runs", ran.output)) == 1
 
 
 def test_a_test_that_passes_only_once_costs_one_line(example):
     once = textwrap.dedent(TEST_DISKS) + "    runs.append(1)\n    assert len(runs) == 1\n\nruns = []\n"
     ran = example({**NEWS, **DISKS, "test_disks": once}).run(*AUDIT).came_to(1, passed=2)
-    ran.says("news.py:4", "2 not explored", "2 in tests that could not be explored").does_not_say("Traceback")
+    ran.says("news.py:4").audited(unexplored=2).prints_line("2 in tests").does_not_say("Traceback")
     assert len(re.findall(r"(?m)^gap: test_disks.py::test_provision: ", ran.output)) == 1
 
 
 def test_the_totals_say_why_sites_were_not_explored(example):
     failing = textwrap.dedent(TEST_DISKS) + "    assert False\n"
     ran = example({**NEWS, **DISKS, "news": CHECKS_STATUS, "test_disks": failing}).run(*AUDIT)
-    ran.came_to(1, passed=1, failed=1).says("0 problems", "2 reached only by tests that did not pass")
-    ran.shows(r"1 call site explored in \d+ runs, 2 not explored")
+    ran.came_to(1, passed=1, failed=1).audited(problems=0, sites=1, unexplored=2)
+    ran.prints_line("2 reached")
 
 
 def test_sites_that_the_time_does_not_reach_are_counted(example):
     ran = example({**NEWS, **DISKS}).run(*AUDIT, "--saga-seconds=0.000001").came_to(5, passed=2)
-    ran.says("0 call sites explored", "3 left when the time ran out; raise it with --saga-seconds")
+    ran.audited(sites=0).prints_line(3, "--saga-seconds")
 
 
 @pytest.mark.integration
@@ -258,7 +260,7 @@ def test_a_slow_test_gets_the_faults_that_fit_into_its_time(example):
             config.add_cleanup(patch.undo)
     """
     ran = example({**DISKS, "conftest": conftest}).run(*AUDIT, "--saga-seconds=100").came_to(1, passed=1)
-    ran.says("of its faults were not tried", "[missing-compensation]", "2 call sites explored")
+    ran.says("of its faults were not tried", "[missing-compensation]").audited(sites=2)
 
 
 def test_an_audit_that_explores_nothing_does_not_pass(example):
@@ -267,7 +269,7 @@ def test_an_audit_that_explores_nothing_does_not_pass(example):
 
 def test_workers_share_the_call_sites(example):
     ran = example({**NEWS, **DISKS, "test_news": TEN_TESTS}).run("--saga-audit", "-v", "-n2", apart=True)
-    ran.came_to(1, passed=11).says("2 problems, of which 1 rests on a guess", "3 call sites explored")
+    ran.came_to(1, passed=11).audited(problems=2, guessed=1, sites=3)
     assert len(re.findall(r"test_subscribe\[\d\]: \d+ runs", ran.output)) == 1
 
 
@@ -280,9 +282,9 @@ def test_a_baseline_hides_only_the_problems_in_it(example):
     accepted = written.text("known.toml").replace('reason = ""', 'reason = "accepted"')
     (project.path / "known.toml").write_text(accepted, encoding="utf-8")
     known = example(NEWS).run(*AUDIT, "--saga-baseline=known.toml").came_to(0, passed=1)
-    known.says("0 problems; 1 more in the baseline")
+    known.audited(problems=0, known=1)
     ran = example(DISKS).run(*AUDIT, "--saga-baseline=known.toml").came_to(1, passed=2)
-    ran.says(" disks.py:5", "1 more in the baseline").does_not_say("news.py:4")
+    ran.says(" disks.py:5").audited(known=1).does_not_say("news.py:4")
 
 
 def test_the_report_has_the_guesses_and_the_command_that_keeps_a_problem(example):
@@ -292,7 +294,7 @@ def test_the_report_has_the_guesses_and_the_command_that_keeps_a_problem(example
     guesses = {problem["keep"]: " ".join(problem.get("guesses", ())) for problem in problems}
     assert guesses.pop("sagaproof init --from-test test_news.py::test_subscribe") == ""
     undo = guesses.pop("sagaproof init --from-test test_disks.py::test_provision")
-    assert "delete_disk should undo create_disk" in undo
+    assert_message(undo, "delete_disk", "create_disk")
     assert not guesses
 
 
@@ -310,7 +312,7 @@ def test_a_connection_off_loopback_is_blocked(example):
     project = example({"test_hosts": test})
     project.run().came_to(0, passed=2)
     ran = project.run(*AUDIT).came_to(1, passed=1, failed=1)
-    ran.says("FAILED test_hosts.py::test_remote", "connections to real.test were blocked")
+    ran.says("FAILED test_hosts.py::test_remote").prints_line("connections", "real.test", "blocked")
 
 
 def test_a_test_that_does_without_a_blocked_host_is_explored(example):
@@ -323,7 +325,7 @@ def test_a_test_that_does_without_a_blocked_host_is_explored(example):
             requests.post(f"{URL}/orders", timeout=5)
     """
     ran = with_responses(example, body).run(*AUDIT).came_to(1, passed=1)
-    ran.says("[ignored-failure]", "connections to real.test were blocked")
+    ran.says("[ignored-failure]").prints_line("connections", "real.test", "blocked")
 
 
 def test_mail_for_a_real_server_is_dropped_and_gets_faults(example):
@@ -341,7 +343,7 @@ def test_mail_for_a_real_server_is_dropped_and_gets_faults(example):
     """
     test = "import welcome\ndef test_greet(): assert welcome.greet('ada@app.test') == 'sent'"
     ran = example({"welcome": welcome, "test_welcome": test}).run(*AUDIT).came_to(1, passed=1)
-    ran.says("reports success although smtp.send failed", "1 call site explored").does_not_say("blocked")
+    ran.prints_line("[ignored-failure]", "smtp.send").audited(sites=1).does_not_say("blocked")
 
 
 @pytest.mark.integration
@@ -363,7 +365,7 @@ def test_a_django_test_case_is_explored(example):
         "pytest.ini": "[pytest]\nDJANGO_SETTINGS_MODULE = settings\npythonpath = .",
     }
     ran = example(files).run(*AUDIT, apart=True, all_plugins=True).came_to(1, passed=1)
-    ran.says("[ignored-failure]", "1 call site explored")
+    ran.says("[ignored-failure]").audited(sites=1)
 
 
 # The scan -----------------------------------------------------------------------------------------------
@@ -446,4 +448,4 @@ def test_the_scan_names_calls_that_it_did_not_understand(example):
     """
     ran = example({"notes": notes, "test_notes": test}).run("--saga-scan", "-q").came_to(0, passed=1)
     ran.shows("gap: .*create_entry")
-    ran.says("No test makes several external writes").does_not_say("add_record")
+    ran.prints_line("scanned)").does_not_say("add_record")

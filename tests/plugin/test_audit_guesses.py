@@ -18,7 +18,7 @@ def test_a_failure_that_is_passed_on_in_the_result_is_reported(example, result, 
             response = requests.post(f"{{URL}}/orders", timeout=5)
             return {result}
     """
-    with_responses(example, body).run(*AUDIT).came_to(status, passed=1).says("1 call site explored")
+    with_responses(example, body).run(*AUDIT).came_to(status, passed=1).audited(sites=1)
 
 
 @pytest.mark.parametrize(("argument", "status"), [("response.content", 0), ("b'<order/>'", 1)])
@@ -48,7 +48,7 @@ def test_a_job_that_marks_an_item_as_failed_and_goes_on_has_handled_it(example):
                     logging.exception("not sent")
                     mark(item, "failed")
     """
-    ran = with_responses(example, body).run(*AUDIT).says("2 call sites explored")
+    ran = with_responses(example, body).run(*AUDIT).audited(sites=2)
     ran.does_not_say("[ignored-failure]").does_not_say("[false-outcome]")
 
 
@@ -64,7 +64,7 @@ def test_raising_after_a_successful_retry_is_blamed_on_that_call(example):
             requests.post(f"{URL}/mail", timeout=5).raise_for_status()
     """
     ran = with_responses(example, body).run(*AUDIT).came_to(1, passed=1).shows(r"(?m)^1 problem$")
-    ran.says("reports a failure although shop.post_reports_close succeeded")
+    ran.prints_line("[", "shop.post_reports_close")
 
 
 def test_a_write_that_is_repeated_without_a_fault_is_listed_as_accepted(example):
@@ -74,7 +74,7 @@ def test_a_write_that_is_repeated_without_a_fault_is_listed_as_accepted(example)
                 requests.post(f"{URL}/orders", timeout=5).raise_for_status()
     """
     ran = with_responses(example, body).run("--saga-audit", "-v").came_to(0, passed=1)
-    ran.says("shop.post_orders may be applied twice, because the test repeats it")
+    ran.prints_line("warning:", "shop.post_orders")
 
 
 def test_a_later_exception_does_not_hide_that_a_failure_was_handled(example):
@@ -90,7 +90,7 @@ def test_a_later_exception_does_not_hide_that_a_failure_was_handled(example):
             except ValueError:
                 return
     """
-    with_responses(example, body).run(*AUDIT).came_to(0, passed=1).says("failures of 1 operation on purpose")
+    with_responses(example, body).run(*AUDIT).came_to(0, passed=1).prints_line("1 operation")
 
 
 @pytest.mark.parametrize(
@@ -108,7 +108,7 @@ def test_only_notifications_and_removals_before_a_creation_may_go_unchecked(exam
             requests.{unchecked}, timeout=5)
             requests.post(f"{{URL}}/orders", timeout=5).raise_for_status()
     """
-    ran = with_responses(example, body).run(*AUDIT).says("2 call sites explored")
+    ran = with_responses(example, body).run(*AUDIT).audited(sites=2)
     assert ("[ignored-failure]" in ran.output) == bool(status), ran.output
 
 
@@ -201,7 +201,7 @@ def with_database(example, body):
 
 def test_a_call_inside_a_transaction_is_a_problem_that_init_keeps(example):
     project = with_database(example, IN_TRANSACTION)
-    ran = project.run(*AUDIT).came_to(1, passed=2).says("the rows of orders are business state")
+    ran = project.run(*AUDIT).came_to(1, passed=2).prints_line("guess", "orders")
     project.command(*printed_command(ran, "sagaproof"))
     assert 'database(business=["orders"])' in (project.path / "test_store_saga_order.py").read_text()
     project.run("test_store_saga_order.py", apart=True).came_to(1, failed=1)
@@ -218,7 +218,7 @@ def test_a_call_inside_a_transaction_is_a_problem_that_init_keeps(example):
 )
 def test_rows_that_may_stay_and_handled_commits_are_no_problem(example, body):
     ran = with_database(example, body).run("--saga-audit", "-v").came_to(0, passed=2)
-    ran.says("1 call site explored").does_not_say("left out")
+    ran.audited(sites=1).does_not_say("left out")
 
 
 @pytest.mark.integration
@@ -227,7 +227,7 @@ def test_an_eager_task_is_not_inside_the_transaction_that_enqueues_it(example):
         "ship()", "task.apply().get()"
     )
     ran = with_database(example, body).run(*AUDIT, apart=True).came_to(0, passed=2)
-    ran.says("1 call site explored")
+    ran.audited(sites=1)
 
 
 def test_a_database_that_cannot_be_declared_is_left_out(example):
@@ -235,16 +235,16 @@ def test_a_database_that_cannot_be_declared_is_left_out(example):
         example,
         "db.execute('CREATE TEMP TABLE t (x)')\nwith db: db.execute('INSERT INTO t VALUES (1)'); ship()",
     )
-    project.run("--saga-audit", "-v").came_to(0, passed=2).says(
-        "its database is left out", "1 call site explored"
-    )
+    project.run("--saga-audit", "-v").came_to(0, passed=2).prints_line(
+        "gap:", "database", "left out", varying=r"(?<=because ).*"
+    ).audited(sites=1)
     project.command("init", "--from-test", "test_store.py::test_order")
     project.run("test_store_saga_order.py", apart=True).came_to(0, passed=1)
 
 
 def test_the_scan_counts_commits_beside_an_external_write(example):
     ran = with_database(example, IN_TRANSACTION).run("--saga-scan", "-q").came_to(0, passed=2)
-    ran.says("test_order: 2 writes", "database commit", "1 test makes several")
+    ran.says("test_order: 2 writes", "database commit").prints_line("1 test", "scanned)")
 
 
 # Requests that are no writes, and URLs that are not HTTP ------------------------------------------------

@@ -28,7 +28,7 @@ def test_a_request_function_of_the_application_is_known_by_its_arguments(example
             app.run(zones)
     """
     ran = example({"app": app, "test_app": test}).run(*AUDIT).came_to(1, passed=1)
-    ran.says("zones.post_zones", "[ignored-failure]", "1 call site explored")
+    ran.says("zones.post_zones", "[ignored-failure]").audited(sites=1)
 
 
 def test_an_exception_for_server_errors_is_not_raised_for_a_timeout(example):
@@ -47,13 +47,13 @@ def test_an_exception_for_server_errors_is_not_raised_for_a_timeout(example):
                 call("POST", "/zones")
     """
     test = "import app\ndef test_run(monkeypatch): monkeypatch.setattr(app, 'call', lambda *_: {}); app.run()"
-    example({"app": app, "test_app": test}).run(*AUDIT).came_to(0, passed=1).says("1 call site explored")
+    example({"app": app, "test_app": test}).run(*AUDIT).came_to(0, passed=1).audited(sites=1)
 
 
 def test_an_error_in_a_successful_response_marks_a_test_of_a_failure(example):
     body = "def run(): requests.post(f'{URL}/orders', timeout=5)"
     project = with_responses(example, body, "post.return_value.json.return_value = {'ok': False}; app.run()")
-    project.run(*AUDIT).came_to(5, passed=1).says("1 reached only by tests of failures")
+    project.run(*AUDIT).came_to(5, passed=1).prints_line("1 reached")
 
 
 def test_a_patched_function_that_posts_with_a_given_client_writes(example):
@@ -102,7 +102,7 @@ def test_registering_a_hook_copying_a_result_and_closing_are_no_writes(example):
             client.close()
     """
     test = "import app\nfrom unittest.mock import Mock\ndef test_run(): app.run(Mock())"
-    example({"app": app, "test_app": test}).run(*AUDIT).came_to(0, passed=1).says("1 call site explored")
+    example({"app": app, "test_app": test}).run(*AUDIT).came_to(0, passed=1).audited(sites=1)
 
 
 def test_uploads_of_different_files_are_no_retries(example):
@@ -123,7 +123,7 @@ def test_uploads_of_different_files_are_no_retries(example):
             responses.put("https://shop.test/files")
             app.run()
     """
-    example({"app": app, "test_app": test}).run(*AUDIT).came_to(0, passed=1).says("1 call site explored")
+    example({"app": app, "test_app": test}).run(*AUDIT).came_to(0, passed=1).audited(sites=1)
 
 
 @pytest.mark.integration
@@ -141,7 +141,7 @@ def test_mail_that_flask_mail_suppresses_gets_faults(example):
             assert len(outbox) == 1
     """
     ran = example({"app": app, "test_app": test}).run(*AUDIT).came_to(1, passed=1)
-    ran.says("reports success although smtp.send failed")
+    ran.prints_line("[ignored-failure]", "smtp.send")
 
 
 def test_a_subclass_of_stubber_responds(example):
@@ -182,7 +182,7 @@ def test_the_exception_of_an_http_mock_reaches_the_code_unchanged(example):
                 mock.post("https://shop.test/vendors")
                 app.run()
     """
-    example({"app": app, "test_app": test}).run(*AUDIT).came_to(0, passed=1).says("1 call site explored")
+    example({"app": app, "test_app": test}).run(*AUDIT).came_to(0, passed=1).audited(sites=1)
 
 
 def test_the_last_of_two_calls_is_the_subject_of_a_test(example):
@@ -194,7 +194,7 @@ def test_the_last_of_two_calls_is_the_subject_of_a_test(example):
             requests.post(f"{URL}/parcels", timeout=5)
     """
     ran = with_responses(example, body, "app.prepare(); app.run()").run(*AUDIT).came_to(1, passed=1)
-    ran.says("shop.post_parcels", "1 reached only outside")
+    ran.says("shop.post_parcels").prints_line("1 reached")
 
 
 def test_fake_sockets_respond_to_requests(example):
@@ -226,7 +226,7 @@ def test_a_test_and_its_saga_read_the_same_clock(example):
                 requests.post(f"{URL}/orders", timeout=5).raise_for_status()
     """
     project = with_responses(example, body, "import time; app.run(time.time())")
-    project.run(*AUDIT).came_to(0, passed=1).says("1 call site explored")
+    project.run(*AUDIT).came_to(0, passed=1).audited(sites=1)
 
 
 @pytest.mark.parametrize(("unchecked", "status"), [("mutation { close }", 1), ("query { orders }", 0)])
@@ -238,4 +238,4 @@ def test_graphql_queries_are_reads(example, unchecked, status):
                 requests.post(f"{{URL}}/graphql", json={{"query": "{{ me }}"}}, timeout=5).raise_for_status()
             requests.post(f"{{URL}}/orders", timeout=5).raise_for_status()
     """
-    with_responses(example, body).run(*AUDIT).came_to(status, passed=1).says("0 not explored")
+    with_responses(example, body).run(*AUDIT).came_to(status, passed=1).audited(unexplored=0)

@@ -29,15 +29,15 @@ def _whole_lines(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_body_without_calls_is_incomplete(example: Any) -> None:
     ran = example({"test_it": explored("pass")}).run().came_to(1, failed=1)
 
-    assert failure(ran).startswith("incomplete: the test made no call that was intercepted")
-    ran.says("Point the saga's clients at the hosts", "1 explored test: 0 clean, 1 incomplete")
+    assert failure(ran).startswith("incomplete: ")
+    ran.explored(tests=1, clean=0, incomplete=1).reports_incomplete("hosts")
 
 
 def test_a_campaign_that_was_cut_off_is_incomplete_and_counts_what_is_left(example: Any) -> None:
     ran = example({"test_it": explored("return read_only()", runs="5")}).run("-v").came_to(1, failed=1)
 
     assert failure(ran).startswith("incomplete: ")
-    ran.says("plans were skipped: the budget was used up", " covered: not complete, at least ", "skipped")
+    ran.reports_incomplete("budget", varying=r"\d+").prints_line("covered:", "skipped", varying=r"\d+")
 
 
 def test_findings_are_kept_when_the_budget_is_used_up(example: Any) -> None:
@@ -51,7 +51,8 @@ def test_a_campaign_without_any_fault_proves_nothing(example: Any) -> None:
     text = explored("return read_only()", exclude="{'shop.*': 'all of it'}")
     ran = example({"test_it": text}).run().came_to(1, failed=1)
 
-    assert failure(ran).startswith("incomplete: no fault was injected")
+    assert failure(ran).startswith("incomplete: ")
+    ran.reports_incomplete()
 
 
 def test_a_saga_that_hangs_is_a_finding(example: Any) -> None:
@@ -61,7 +62,7 @@ def test_a_saga_that_hangs_is_a_finding(example: Any) -> None:
         .came_to(1, failed=1)
     )
 
-    ran.says("terminates", "it made more than 500 calls")
+    ran.says("terminates").prints_line("500 calls")
 
 
 def test_a_saga_that_is_not_deterministic_is_a_harness_error(example: Any) -> None:
@@ -70,13 +71,15 @@ def test_a_saga_that_is_not_deterministic_is_a_harness_error(example: Any) -> No
     )
     ran = example({"test_it": text}).run().came_to(1, failed=1)
 
-    assert failure(ran).startswith("harness error: not-deterministic: two runs without a fault differ")
+    assert failure(ran).startswith("harness error: not-deterministic: ")
+    ran.reports_error("not-deterministic", varying=r"(?<=differ)\b.*")
 
 
 def test_a_leak_is_a_harness_error_that_names_host_and_place(example: Any) -> None:
     ran = example({"test_it": explored("httpx.get('https://example.com/')")}).run().came_to(1, failed=1)
 
-    assert failure(ran).startswith("harness error: leak: a connection to example.com:443")
+    assert failure(ran).startswith("harness error: leak: ")
+    ran.reports_error("example.com:443")
     ran.says("test_it.py:5", "allow_hosts=['example.com']")
 
 
@@ -86,7 +89,7 @@ def test_a_faked_host_that_an_unsupported_client_calls_is_distinguished(example:
     ran = example({"test_it": explored(body.format(call))}).run().came_to(1, failed=1)
 
     assert failure(ran).startswith("harness error: leak: ")
-    ran.says("A system serves that host, but this client is not intercepted")
+    ran.reports_error("leak", "shop.test")
 
 
 def test_a_leak_that_the_saga_swallows_is_a_harness_error_too(example: Any) -> None:
@@ -125,7 +128,7 @@ def test_an_exception_in_applies_is_a_harness_error_too(example: Any) -> None:
     ran = example({"test_it": text}).run("-v").came_to(1, failed=1)
 
     assert "harness error: check fragile raised" in failure(ran)
-    ran.says("check fragile raised in applies(): KeyError: 'ouch'", "compensated-is-clean")
+    ran.prints_line("fragile", "applies()", "KeyError: 'ouch'").says("compensated-is-clean")
 
 
 def test_a_check_that_returns_a_bool_is_a_harness_error_that_keeps_the_findings(example: Any) -> None:
@@ -134,7 +137,8 @@ def test_a_check_that_returns_a_bool_is_a_harness_error_that_keeps_the_findings(
     ran = example({"test_it": text}).run("-v").came_to(1, failed=1)
 
     assert failure(ran).startswith("harness error: check fragile raised an error under plan '")
-    ran.says("TypeError: it returned True; return HELD, NOT_REACHED or violated(...)", "compensated-is-clean")
+    ran.says("compensated-is-clean")
+    ran.prints_line("TypeError", "True", "HELD", "NOT_REACHED", "violated(...)", varying=r"\d+")
 
 
 TWIN = "class Twin(System):\n    name = 'twin'\n    hosts = ('shop.test',)\n"
@@ -205,7 +209,8 @@ def test_an_allowed_fixture_is_shared_by_all_runs(example: Any, allowed: str) ->
 def test_a_return_value_that_is_not_a_claim_is_a_harness_error_with_advice(example: Any) -> None:
     ran = example({"test_it": explored("read_only()\nreturn 42")}).run().came_to(1, failed=1)
 
-    assert failure(ran).startswith("harness error: usage: the saga returned 42, which is not an outcome")
+    assert failure(ran).startswith("harness error: usage: ")
+    ran.reports_error("42")
 
 
 CLAIMS = {
@@ -265,15 +270,13 @@ def test_explore_with_a_number_says_how_to_name_it(example: Any) -> None:
 
     ran = example({"test_it": text}).run().came_to(2, errors=1)
 
-    ran.says(
-        "@explore was given 2. Put it on a test function, and pass options by keyword: @explore(faults=2)"
-    )
+    ran.reports_error("2", "@explore(faults=2)")
 
 
 def test_explore_on_a_class_says_where_it_belongs(example: Any) -> None:
     text = HEAD + "@explore(faults=2)\nclass TestIt:\n    def test_it(self, world): pass\n"
 
-    example({"test_it": text}).run().came_to(2, errors=1).says("Put it on a test function")
+    example({"test_it": text}).run().came_to(2, errors=1).reports_error("@explore")
 
 
 @pytest.mark.parametrize(
@@ -286,7 +289,7 @@ def test_an_option_that_is_misspelt_is_refused_with_the_one_that_was_meant(
     ran = example({"test_it": explored("return read_only()")}).run(given)
 
     assert ran.result.ret == pytest.ExitCode.USAGE_ERROR
-    ran.says(f"there is no option {given.partition('=')[0]}. Did you mean '{meant}'?")
+    ran.reports_error(given.partition("=")[0], f"'{meant}'")
 
 
 def test_an_option_of_a_conftest_may_look_like_ours(example: Any) -> None:

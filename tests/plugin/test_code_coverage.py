@@ -96,7 +96,7 @@ def test_what_killed_processes_ran_is_in_it(example: Any) -> None:
         "--saga-coverage", "--saga-report=out", "--saga-faults=1", "-p", "no:cov", apart=True
     )
 
-    ran.says("1 explored test")
+    ran.explored(tests=1)
     (tidy,) = (undo for undo in code(ran)["undos"] if undo["function"] == "tidy")
     assert tidy["missing"] == []
     assert {fault for line in tidy["lines"] for fault in line["faults"]} >= {"crash-after"}

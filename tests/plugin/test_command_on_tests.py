@@ -40,14 +40,14 @@ def test_options_reach_the_tests_and_a_clean_one_ends_with_0(example: Any) -> No
     ran = example({"test_it": TESTS}).command("run", "test_it.py::test_right", "--faults=0")
 
     assert ran.result.ret == 0
-    ran.says("1 explored test: 1 clean; 1 run, 0 problems")
+    ran.explored(tests=1, clean=1, runs=1, problems=0)
 
 
 def test_a_plan_is_replayed(example: Any) -> None:
     ran = example({"test_it": TESTS}).command("replay", "test_it.py::test_wrong", "shop.place.2=lost")
 
     assert ran.result.ret == 1
-    ran.says("findings in the replay of shop.place.2=lost")
+    ran.replayed("shop.place.2=lost", findings=2)
 
 
 @pytest.mark.integration
@@ -55,7 +55,7 @@ def test_an_unknown_operation_ends_with_3(example: Any) -> None:
     ran = example({"test_it": TESTS}).command("replay", "test_it.py::test_wrong", "shop.plase.2=lost")
 
     assert ran.result.ret == 3
-    ran.says("Did you mean 'shop.place'?")
+    ran.prints_line("'shop.place'")
 
 
 @pytest.mark.integration
@@ -63,7 +63,7 @@ def test_a_file_without_explored_tests_ends_with_3(example: Any) -> None:
     ran = example({"test_it": TESTS}).command("run", "test_it.py::test_plain")
 
     assert ran.result.ret == 3
-    ran.says("error: no explored test ran in test_it.py::test_plain")
+    ran.prints_line("error:", "test_it.py::test_plain")
 
 
 @pytest.mark.integration
@@ -71,7 +71,7 @@ def test_a_misspelt_test_gets_a_suggestion(example: Any) -> None:
     ran = example({"test_it": TESTS}).command("run", "test_it.py::test_rihgt")
 
     assert ran.result.ret == 3
-    ran.says("(pytest exit code 4). Did you mean 'test_right'?")
+    ran.prints_line("error:", 4, "'test_right'")
 
 
 @pytest.mark.integration

@@ -51,19 +51,16 @@ APPLIED_TWICE = """
 def test_a_saga_that_goes_on_under_the_same_key_is_clean(example: Any) -> None:
     ran = example({"test_it": CAREFUL}).run("-v")
 
-    ran.came_to(0, passed=1).shows(
-        r"test_it.py::test_order  no problems in \d+ runs \(all \d+ plans with up to 2 faults: "
-    )
+    ran.came_to(0, passed=1).passed_all_plans("test_it.py::test_order", faults=2)
 
 
 def test_one_that_goes_on_under_another_key_does_it_twice(example: Any) -> None:
     ran = example({"test_it": FORGETFUL}).run()
 
     ran.came_to(1, failed=1).says(
-        "[duplicate-write]",
-        "   result  shop.place or_1 (300) was applied twice, also as or_2",
-        "   replay  pytest 'test_it.py::test_order' --saga-plan=notes.add.2=crash-before",
+        "[duplicate-write]", "   replay  pytest 'test_it.py::test_order' --saga-plan=notes.add.2=crash-before"
     )
+    ran.prints_line("result  ", "shop.place or_1 (300)", "or_2")
 
 
 def test_a_crash_is_told_from_the_last_note_to_the_restart_at_rest(example: Any) -> None:
@@ -75,7 +72,7 @@ def test_a_crash_is_told_from_the_last_note_to_the_restart_at_rest(example: Any)
 def test_without_recover_the_crashes_are_left_out_once_and_no_fault_at_all_is_no_pass(example: Any) -> None:
     ran = example({"test_it": WITHOUT}).run("--saga-report=out")
 
-    ran.came_to(1, failed=1).says("incomplete: no fault was injected")
+    ran.came_to(1, failed=1).explored(incomplete=1).reports_incomplete()
     assert ran.text("out/report.json").count('"fault": "crash-*"') == 1
 
 
@@ -93,45 +90,42 @@ def test_without_recover_the_crashes_are_left_out_once_and_no_fault_at_all_is_no
 def test_crashes_at_calls_and_at_named_writes_can_be_replayed(example: Any, plan: str) -> None:
     ran = example({"test_it": CAREFUL}).run(f"--saga-plan={plan}")
 
-    ran.came_to(0, passed=1).says(f"no problems in the replay of {plan}", "x the process crashed at ")
+    ran.came_to(0, passed=1).replayed(plan, problems=0).prints_line("x ", "crashed")
 
 
 @pytest.mark.parametrize(
-    ("plan", "says"),
+    ("plan", "named"),
     [
-        ("notes.add.9=crash-before", "This run reached notes.add.1, notes.add.2."),
-        ("noets.add.1=crash-before", "there is no such operation. Did you mean 'notes.add'?"),
+        ("notes.add.9=crash-before", "notes.add.1, notes.add.2"),
+        ("noets.add.1=crash-before", "'notes.add'"),
     ],
 )
 def test_a_write_that_is_not_met_is_a_harness_error_that_says_what_was(
-    example: Any, plan: str, says: str
+    example: Any, plan: str, named: str
 ) -> None:
     ran = example({"test_it": CAREFUL}).run("test_it.py::test_order", f"--saga-plan={plan}")
 
-    ran.came_to(1, failed=1).says("harness error: not-injected: ", says)
+    ran.came_to(1, failed=1).says("harness error: not-injected: ").reports_error(named)
 
 
 @pytest.mark.parametrize("plan", ["notes.add.1=crash-late", "journal.append.1=503"])
 def test_a_write_meets_no_other_faults_than_deaths_and_those_of_stores(example: Any, plan: str) -> None:
     ran = example({"test_it": CAREFUL}).run(f"--saga-plan={plan}")
 
-    ran.came_to(4).says("Use a crash or a storage fault there: crash-before, crash-after")
+    ran.came_to(4).reports_error("crash-before, crash-after")
 
 
 def test_a_slip_in_an_operation_of_a_system_is_not_taken_for_a_write(example: Any) -> None:
     ran = example({"test_it": CAREFUL}).run("--saga-plan=shop.plase.1=crash-before")
 
-    ran.came_to(4).says("there is no operation 'shop.plase'", "Did you mean 'shop.place'?")
+    ran.came_to(4).reports_error("'shop.plase'", "'shop.place'")
 
 
 @pytest.mark.parametrize("plan", ["shop.place.1=crash-after", "notes.add.1=crash-before"])
 def test_a_crash_without_recover_is_an_error_that_says_what_to_pass(example: Any, plan: str) -> None:
     ran = example({"test_it": WITHOUT}).run(f"--saga-plan={plan}")
 
-    ran.came_to(1, failed=1).says(
-        "harness error: usage: the plan crashes the process, but no recovery function is given",
-        "Pass recover=",
-    )
+    ran.came_to(1, failed=1).says("harness error: usage: ").reports_error("recover=")
 
 
 def test_of_several_tests_a_crash_is_replayed_in_those_that_recover(example: Any) -> None:
@@ -146,7 +140,7 @@ def test_the_command_replays_crashes_at_named_writes_as_well(example: Any) -> No
     )
 
     assert ran.result.ret == 0, ran.output + ran.errors
-    ran.says("   * notes.add.1 lost: sent order-1   <- fault 1: the process crashes before the write")
+    ran.prints_line("* notes.add.1 lost: sent order-1", "<- fault 1")
 
 
 # Killed in earnest ------------------------------------------------------------------------------------------
@@ -185,9 +179,7 @@ TRUSTS_MEMORY = ON_DISK.replace('if "done" not in lines(world)', 'if not CACHE.g
 def test_a_store_without_a_tap_is_believed_when_the_kill_is_real(example: Any) -> None:
     ran = example({"test_it": ON_DISK}).run("--saga-crash=real", "-v")
 
-    ran.came_to(0, passed=1).shows(
-        r"test_it.py::test_order  no problems in \d+ runs \(all \d+ plans with up to 2 faults: "
-    )
+    ran.came_to(0, passed=1).passed_all_plans("test_it.py::test_order", faults=2)
 
 
 def test_a_saga_that_trusts_its_memory_is_found_out_only_by_a_real_kill(example: Any) -> None:

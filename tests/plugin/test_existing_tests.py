@@ -433,7 +433,7 @@ def test_a_status_that_was_sent_counts_although_a_background_task_fails(project)
 
 def test_a_route_that_is_never_requested_is_an_error(project):
     ran = project(FLASK.replace('"POST /checkout"', '"POST /buy"') + REQUEST).run("-k", "fixed")
-    ran.says("never calls the saga POST /buy; it requests GET /health, POST /checkout")
+    ran.reports_error("POST /buy", "GET /health, POST /checkout")
 
 
 def test_a_function_below_a_handler_is_judged_by_its_own_outcome(project):
@@ -459,7 +459,7 @@ RETURNS_STATUS = """
 
 def test_returning_means_success_unless_claim_says_otherwise(project):
     ran = project(RETURNS_STATUS.format(claim="")).run().came_to(1, failed=1)
-    ran.says("[ignored-failure]", "returned 'failed' instead of 'placed'", "pass claim=")
+    ran.says("[ignored-failure]", "claim=").prints_line("'failed'", "'placed'")
 
 
 def test_claim_may_return_a_bool(project):
@@ -487,7 +487,7 @@ def test_recovery_runs_while_the_fixtures_are_active(project, remembers):
     if remembers:
         ran.came_to(0, passed=1)
     else:
-        ran.came_to(1, failed=1).says("[repeated-recovery]", "a new process recovers")
+        ran.came_to(1, failed=1).says("[repeated-recovery]").prints_line("@ restart 1")
 
 
 def test_a_saga_that_never_ends_is_a_finding(project):

@@ -17,16 +17,14 @@ def test_a_saga_that_is_right_passes_with_one_line_for_all(example: Any) -> None
         {"test_it": HEAD + "@explore(systems=[Shop])\ndef test_right(world):\n    return read_only()\n"}
     ).run()
 
-    ran.came_to(0, passed=1).shows(r"1 explored test: 1 clean; \d+ runs, 0 problems")
+    ran.came_to(0, passed=1).explored(tests=1, clean=1, problems=0)
     ran.does_not_say("up to 2 faults")
 
 
 def test_verbose_shows_the_tally_of_each_test(example: Any) -> None:
     ran = example({"test_it": READ_ONLY}).run("-v")
 
-    ran.came_to(0, passed=1).shows(
-        r"test_it.py::test_right  no problems in \d+ runs \(all \d+ plans with up to 2 faults: "
-    )
+    ran.came_to(0, passed=1).passed_all_plans("test_it.py::test_right", faults=2)
 
 
 def test_a_finding_is_a_card_with_the_users_line_and_a_replay_line(example: Any) -> None:
@@ -34,12 +32,12 @@ def test_a_finding_is_a_card_with_the_users_line_and_a_replay_line(example: Any)
 
     ran.came_to(1, failed=1).says(
         "   checks  compensated-is-clean",
-        "   result  reported 'compensated', but shop.place or_2 (400) was not",
         "   2 shop.place 400  timeout  or_2   <- fault 1: applied, timeout",
         "(called from shop.py:",
         "   replay  pytest 'test_it.py::test_wrong' --saga-plan=shop.place.2=lost",
-        "1 explored test: 0 clean, 1 with problems;",
     )
+    ran.prints_line("result  ", "'compensated'", "shop.place or_2 (400)")
+    ran.explored(tests=1, clean=0, with_problems=1)
     ran.does_not_say("Traceback", "CampaignFailed", "pytest_session.py")
 
 
@@ -210,17 +208,15 @@ def test_an_agent_is_fed_its_scripts_after_the_set_up_of_the_body(example: Any) 
         "--saga-plan=shop.place.2=lost", "--saga-script=two, given up after 2"
     )
 
-    ran.came_to(1, failed=1).says(
-        "--saga-script='two, given up after 2'", "in the replay of shop.place.2=lost"
-    )
+    ran.came_to(1, failed=1).says("--saga-script='two, given up after 2'")
+    ran.replayed("shop.place.2=lost")
 
 
 def test_an_unknown_script_is_named_with_the_nearest(example: Any) -> None:
     ran = example({"test_it": AGENT}).run("--saga-script=too")
 
-    ran.came_to(1, failed=1).says(
-        "harness error: usage: test_it.py::test_agent has no script 'too'", "Did you mean 'two'?"
-    )
+    ran.came_to(1, failed=1).says("harness error: usage: ")
+    ran.reports_error("test_it.py::test_agent", "'too'", "'two'")
 
 
 def test_user_checks_and_invariants_are_judged_and_a_check_can_be_skipped(example: Any) -> None:
@@ -249,7 +245,7 @@ def test_user_checks_and_invariants_are_judged_and_a_check_can_be_skipped(exampl
 
     ran.came_to(1, failed=1).says("never-two", "two orders were placed", "at_most_one")
     assert '"compensated-is-clean"' not in ran.text("out/report.json")
-    ran.says("note: check compensated-is-clean is skipped: replaced by ours")
+    ran.prints_line("note:", "compensated-is-clean", "replaced by ours")
 
 
 def test_a_note_on_several_tests_is_one_of_the_last_lines_with_their_names(example: Any) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from tests.messages import assert_any_message
 
 RESTARTED = """
 from sagaproof import explore
@@ -55,7 +56,8 @@ def test_a_call_by_the_last_recovery_is_not_described_as_delayed(pytester: pytes
 
 def test_a_recovery_that_raises_is_noted_by_type_and_text(pytester: pytest.Pytester) -> None:
     report = report_of(pytester, RESTARTED.replace("RECOVER", "give_up"), "--saga-faults=1")
-    assert "did not return (raised: RuntimeError: this saga has failed before)" in report
+    assert "raised: RuntimeError: this saga has failed before" in report
+    assert_any_message(sorted(set(report.split('"'))), "(raised: RuntimeError", varying=r"\d+")
 
 
 def test_an_unreadable_response_to_an_undo_keeps_the_original_error(pytester: pytest.Pytester) -> None:

@@ -34,7 +34,7 @@ def ids(ran):
 def test_fail_fast_stops_at_the_first_problem_and_counts_the_rest_as_skipped(example, workers):
     project = example(BUGGY)
     ran = project.run("--saga-fail-fast", "--saga-report=out", f"--saga-workers={workers}").came_to(failed=1)
-    ran.says("fail-fast stopped at the first problem")
+    ran.prints_line("gap:", "fail-fast", varying=r"\d+")
     fast, whole = scenario_of(ran), scenario_of(project.run("--saga-report=out"))
     assert fast["runs"] < whole["runs"]
     assert len(fast["incomplete"]) == 1

@@ -33,7 +33,7 @@ def explored_source(project: Any, nodeid: str, **outcomes: int) -> str:
     assert "error" not in result, result
     Path(result["path"]).write_text(result["source"], encoding="utf-8")
     ran = project.run(result["path"]).came_to(1, failed=1, **outcomes)
-    ran.says("1 explored test: 0 clean, 1 with problems")
+    ran.explored(tests=1, clean=0, with_problems=1)
     return result["source"]
 
 
@@ -102,7 +102,7 @@ def test_warns_about_a_test_of_a_failure(example: Any) -> None:
 
     found = record(example({**SHOP, "test_orders": test}), "test_orders.py")["found"]
 
-    assert found[-1].startswith("status 402 for POST /parcels without any fault")
+    assert_message(found[-1], 402, "POST /parcels")
 
 
 @pytest.mark.integration
@@ -126,7 +126,7 @@ def test_reuses_a_unittest_case_and_ignores_its_set_up(example: Any) -> None:
     """
     source = explored_source(example({**SHOP, "test_orders": test}), "test_orders.py::Orders::test_checkout")
 
-    assert "saga=checkout,  # guess: this call makes the most writes; 1 outside it" in source
+    assert_any_message(source.splitlines(), "saga=checkout,  # guess:", 1)
 
 
 @pytest.mark.integration
@@ -171,7 +171,7 @@ def test_of_writes_in_separate_calls_the_first_is_explored(example: Any) -> None
 
     source = record(example({**SHOP, "test_it": test}), "test_it.py")["source"]
 
-    assert "saga=send,  # guess: this call makes the most writes; 1 outside it" in source
+    assert_any_message(source.splitlines(), "saga=send,  # guess:", 1)
     assert 'write("POST /holds"' in source
     assert "parcels" not in source
 
@@ -223,7 +223,7 @@ def test_writes_nothing_if_the_generated_test_does_not_run(example: Any, init: A
     project = example({**SHOP, "orders": orders})
     before = set(project.path.iterdir())
 
-    assert "no mock responds to GET https://shop.test/holds/h1" in init(project, "test_orders.py", code=3)
+    assert_any_message(init(project, "test_orders.py", code=3).splitlines(), "GET https://shop.test/holds/h1")
     assert_any_message(
         init(project, "test_orders.py::test_missing", code=3).splitlines(), "'test_orders.py::test_missing'"
     )

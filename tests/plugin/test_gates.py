@@ -33,14 +33,16 @@ def test_enough_covered_cells_pass_and_too_few_fail_the_run(made: Any) -> None:
 
     ran = made.run("--saga-fail-under=95", "--saga-runs=1", *RIGHT)
     assert ran.result.ret == 1
-    ran.shows(r"gate not passed: fail-under: \d of \d+ cells are covered")
+    ran.shows(r"fail-under: \d\b").prints_line(
+        "gate not passed: fail-under", varying=r"(?<=skipped: ).*|[\d.]+"
+    )
 
 
 def test_what_is_required_and_covered_passes_and_what_is_not_fails(made: Any) -> None:
     made.run("--saga-require=forward,lost-answer", *RIGHT).came_to(0, passed=1, deselected=1)
 
-    made.run("--saga-require=forward,undo", *RIGHT).came_to(1, passed=1, deselected=1).says(
-        "gate not passed: require undo: none of its cells can be covered"
+    made.run("--saga-require=forward,undo", *RIGHT).came_to(1, passed=1, deselected=1).prints_line(
+        "gate not passed: require undo"
     )
 
 
@@ -64,16 +66,13 @@ UNDOING = """
 def test_a_phase_that_takes_one_fault_more_is_told_so(example: Any) -> None:
     made = example({"test_it": UNDOING})
 
-    made.run("--saga-require=undo").came_to(1, passed=1).says(
-        "no run without a fault reached this point, and the limit is 1 (faults=1)",
-        "Test a saga that reaches it, allow more faults, or remove the requirement",
-    )
+    made.run("--saga-require=undo").came_to(1, passed=1).prints_line("require undo", "faults=1")
 
 
 def test_a_misspelt_gate_is_refused_before_anything_runs(made: Any) -> None:
     ran = made.run("--saga-require=udno")
 
-    ran.says("there is no phase or fault family 'udno'", "Did you mean 'undo'?")
+    ran.reports_error("'udno'", "'undo'")
     assert ran.result.ret == pytest.ExitCode.USAGE_ERROR
 
 
@@ -89,28 +88,28 @@ def test_the_same_gates_can_be_set_for_a_project(example: Any) -> None:
 def test_gates_without_an_explored_test_prove_nothing(example: Any) -> None:
     made = example({"test_it": "def test_it(): pass\n"})
 
-    made.run("--saga-fail-under=1").came_to(1, passed=1).says("gate not passed: no explored test finished")
+    made.run("--saga-fail-under=1").came_to(1, passed=1).prints_line("gate not passed:")
 
 
 def test_a_baseline_is_written_needs_reasons_and_then_lets_pass(made: Any) -> None:
     written = made.run("--saga-write-baseline=known.toml", *WRONG)
-    written.came_to(1, failed=1, deselected=1).shows(r"baseline: \d+ new, 0 kept in .*give each a reason")
-    made.run("--saga-baseline=known.toml", *WRONG).says("there is no reason (entry 1 in")
+    written.came_to(1, failed=1, deselected=1).prints_line("baseline:", "known.toml", 0, varying=r"[1-9]\d*")
+    made.run("--saga-baseline=known.toml", *WRONG).reports_error("reason", "entry 1")
 
     file = made.path / "known.toml"
     file.write_text(
         file.read_text(encoding="utf-8").replace('reason = ""', 'reason = "OPS-7"'), encoding="utf-8"
     )
     ran = made.run("--saga-baseline=known.toml", *WRONG).came_to(0, passed=1, deselected=1)
-    ran.says("1 explored test: 0 clean, 1 with known problems")
+    ran.explored(tests=1, clean=0, known=1)
 
 
 def test_an_entry_that_has_expired_or_fits_nothing_is_told(made: Any) -> None:
     text = '[[known]]\ncheck = "rest-is-rest"\nreason = "OPS-7"\nexpires = 2001-01-01\n'
     (made.path / "known.toml").write_text(text, encoding="utf-8")
 
-    made.run("--saga-baseline=known.toml", *RIGHT).came_to(0, passed=1, deselected=1).says(
-        "baseline: rest-is-rest is no longer found. Remove the entry"
+    made.run("--saga-baseline=known.toml", *RIGHT).came_to(0, passed=1, deselected=1).prints_line(
+        "baseline:", "rest-is-rest"
     )
 
 

@@ -96,7 +96,7 @@ def test_a_plan_of_an_explored_test_is_kept(project: Any) -> None:
     line = ("keep", "test_explored.py::test_desk", "--plan", "shop.place.1=503", "--script", "two")
     nothing = project.command(*line)
     assert nothing.result.ret == 3
-    nothing.says("nothing to keep from shop.place.1=503")
+    nothing.prints_line("error:", "shop.place.1=503")
     line = ("keep", "test_explored.py::test_desk", "--plan", "shop.place.2=422", "--into", "test_one.py")
     kept = project.command(*line)
     assert kept.result.ret == 0, kept.errors
@@ -109,5 +109,5 @@ def test_a_plan_of_an_explored_test_is_kept(project: Any) -> None:
 def test_nothing_saved_is_said(project: Any) -> None:
     nothing = project.command("keep", "test_machine.py")
     assert nothing.result.ret == 3
-    nothing.says("there is no finding to keep", "Run it with pytest first")
+    nothing.prints_line("error:", "test_machine.py", "pytest")
     assert not (nothing.folder / "test_kept.py").exists()

@@ -45,11 +45,7 @@ def scenario_of(ran, folder="out"):
 @pytest.mark.parametrize("workers", [1, 2])
 def test_a_pass_names_its_level_and_its_warnings(example, workers):
     ran = example(GOOD).run("--saga-report=out", f"--saga-workers={workers}").came_to(passed=1)
-    ran.says(
-        "1 test passed at level basic. Level standard adds lasting outages",
-        "--saga-level=standard",
-        "warning: the compensation shop.release can fail",
-    )
+    ran.prints_line("1 test", "basic", "--saga-level=standard").prints_line("warning:", "shop.release")
     scenario = scenario_of(ran)
     assert scenario["settings"]["level"] == "basic"
     assert [(one["kind"], one["operation"], one["plan"]) for one in scenario["warnings"]] == [

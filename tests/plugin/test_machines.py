@@ -72,7 +72,7 @@ LOST = """
 def test_an_unserved_host_is_reported_in_a_line_and_can_be_named(example: Callable[..., Any]) -> None:
     ran = example({"test_it": LOST.replace("HOSTS", "")}).run("-p", "no:cov", apart=True).came_to(1, failed=1)
 
-    ran.says("harness error: leak: a connection to pay.acme.example:443 was blocked")
+    ran.prints_line("harness error: leak: ", "pay.acme.example:443")
     ran.says("explain sagaproof explain leak").does_not_say("Traceback")
 
     named = LOST.replace("HOSTS", 'hosts = {"billing": "https://pay.acme.example"}')
@@ -220,7 +220,7 @@ def test_the_level_selects_faults_and_checks(example, options, configured, argum
 
 def test_a_machine_names_the_lowest_level_that_fails(example):
     ran = desk(example, {}).run("--saga-report=out").came_to(1, failed=1)
-    ran.says("warning: the lowest level that fails is basic").shows(r"Agent  \d+ examples .* at level basic")
+    ran.prints_line("warning:", "level", "basic").shows(r"Agent  \d+ examples .* at level basic")
     assert scenario_of(ran).level == json.loads(ran.text("out/machines.json"))[0]["level"] == "basic"
 
 
@@ -276,7 +276,7 @@ def test_reports_of_machines_can_be_merged_and_compared(example, capsys):
 def test_the_cells_of_a_machine_do_not_count_for_gates(example):
     project = desk(example, BASIC, logs=True, **{"pyproject.toml": "[tool.sagaproof]\nfail_under = 100\n"})
     project.run().came_to(0, passed=1)
-    project.run("--saga-fail-under=1").came_to(1, passed=1).says("gate not passed: no explored test finished")
+    project.run("--saga-fail-under=1").came_to(1, passed=1).prints_line("gate not passed:")
 
 
 def test_a_machine_that_tests_nothing_is_not_reported_as_clean(example):

@@ -34,13 +34,8 @@ def test_workers_of_xdist_hand_findings_and_parts_to_the_first_process(example: 
     ran = example({"test_it": TESTS}).run("-n2", "--saga-report=out", "-v", apart=True, all_plugins=True)
 
     ran.came_to(1, passed=2, failed=1)
-    ran.says(
-        " runs (all ",
-        " plans with up to 1 fault: ",
-        "test_it.py::test_right  no problems in ",
-        "replay  pytest",
-    )
-    ran.says("2 explored tests: 1 clean, 1 with problems", "report: out/report.json")
+    ran.passed_all_plans("test_it.py::test_right", faults=1).says("replay  pytest")
+    ran.explored(tests=2, clean=1, with_problems=1).says("report: out/report.json")
     assert scenarios(ran) == [("test_it.py::test_right", "clean"), ("test_it.py::test_wrong", "findings")]
     assert not list((ran.folder / "out").glob(".*"))
 
@@ -94,7 +89,7 @@ def test_a_slip_in_the_settings_reaches_the_user_through_a_worker(example: Any) 
     toml = "[tool.sagaproof]\nfault = 2\n"
     ran = example({"test_it": TESTS, "pyproject.toml": toml}).run("-n2", apart=True)
 
-    ran.says("there is no option 'fault'").does_not_say("INTERNALERROR")
+    ran.reports_error("'fault'").does_not_say("INTERNALERROR")
     assert ran.result.ret != 0
 
 
@@ -268,4 +263,4 @@ def test_call_wrapper_of_another_plugin_surrounds_each_run_and_is_never_nested(e
     ran = example({"conftest": ONE_CALL_AT_A_TIME, "test_it": IN_A_SCOPE}).run()
 
     ran.came_to(1, passed=1, failed=1)
-    ran.says("2 explored tests: 1 clean, 1 with problems").does_not_say("cannot be nested")
+    ran.explored(tests=2, clean=1, with_problems=1).does_not_say("cannot be nested")

@@ -37,51 +37,45 @@ TESTS = """
 def test_a_replay_shows_the_finding_again(example: Any) -> None:
     ran = example({"test_it": TESTS}).run("test_it.py::test_orders", "--saga-plan=shop.place.2=lost")
 
-    ran.came_to(1, failed=1).says(
-        "from 2 findings in the replay of shop.place.2=lost", "<- fault 1: applied, timeout"
-    )
+    ran.came_to(1, failed=1).replayed("shop.place.2=lost", findings=2).says("<- fault 1: applied, timeout")
 
 
 def test_a_replay_that_shows_nothing_passes(example: Any) -> None:
     ran = example({"test_it": TESTS}).run("test_it.py::test_orders", "--saga-plan=shop.place.2=503", "-v")
 
-    ran.came_to(0, passed=1).says("no problems in the replay of shop.place.2=503")
+    ran.came_to(0, passed=1).replayed("shop.place.2=503", problems=0)
 
 
 def test_the_empty_plan_replays_the_run_without_faults(example: Any) -> None:
     ran = example({"test_it": TESTS}).run("test_it.py::test_orders", "--saga-plan=", "-v")
 
-    ran.came_to(0, passed=1).says("no problems in the replay of no fault")
+    ran.came_to(0, passed=1).replayed("", problems=0)
 
 
 def test_of_several_tests_only_those_run_that_the_plan_fits(example: Any) -> None:
     ran = example({"test_it": TESTS}).run("--saga-plan=shop.place.2=lost", "-rs")
 
-    ran.came_to(1, failed=1, skipped=1, deselected=2).says(
-        "the plan does not apply", "shop.place.2=lost was planned"
+    ran.came_to(1, failed=1, skipped=1, deselected=2).prints_line(
+        "SKIPPED [", "shop.place.2=lost", varying=r"^.*\.py:\d+"
     )
 
 
 def test_a_replay_that_nothing_fits_is_not_a_pass(example: Any) -> None:
     ran = example({"test_it": TESTS}).run("--saga-plan=shop.place.9=lost")
 
-    ran.came_to(1, skipped=2, deselected=2).says("harness error: 'shop.place.9=lost' was replayed in no test")
+    ran.came_to(1, skipped=2, deselected=2).prints_line("harness error: ", "'shop.place.9=lost'")
 
 
 def test_a_point_that_is_not_met_is_a_harness_error(example: Any) -> None:
     ran = example({"test_it": TESTS}).run("test_it.py::test_orders", "--saga-plan=shop.place.9=lost")
 
-    ran.came_to(1, failed=1).says(
-        "harness error: not-injected: shop.place.9=lost was planned, but the run never reached that point"
-    )
+    ran.came_to(1, failed=1).says("harness error: not-injected: ").reports_error("shop.place.9=lost")
 
 
 def test_an_unknown_operation_is_named_with_the_nearest(example: Any) -> None:
     ran = example({"test_it": TESTS}).run("--saga-plan=shop.plase.2=lost")
 
-    ran.came_to(4).says(
-        "there is no operation 'shop.plase' (column 1 of 'shop.plase.2=lost'). Did you mean 'shop.place'?"
-    )
+    ran.came_to(4).reports_error("'shop.plase'", "column 1", "'shop.plase.2=lost'", "'shop.place'")
 
 
 @pytest.mark.parametrize(
@@ -103,13 +97,13 @@ def test_a_plan_without_an_explored_test_ends_the_session(example: Any) -> None:
 
     ran = project.run("--saga-plan=shop.place.2=lost")
 
-    ran.came_to(4).says("there is no explored test to replay 'shop.place.2=lost' in")
+    ran.came_to(4).reports_error("'shop.place.2=lost'")
 
 
 def test_a_plan_that_the_audit_cannot_replay_in_an_ordinary_test_is_a_usage_error(example: Any) -> None:
     ran = example({"test_it": TESTS}).run("test_it.py::test_plain", "--saga-plan=shop.place.2=lost")
 
-    ran.came_to(4, passed=1).says("cannot replay 'shop.place.2=lost'", "makes no external writes")
+    ran.came_to(4, passed=1).prints_line("'shop.place.2=lost'")
 
 
 def test_a_replay_with_a_finding_shows_the_output_of_a_test_with_fixtures(example: Any) -> None:
@@ -142,13 +136,13 @@ def test_operations_of_wrapped_tools_can_be_replayed(example: Any) -> None:
     """
     ran = example({"test_it": text}).run("--saga-plan=tools.pay.1=lost")
 
-    ran.came_to(1, failed=1).says("in the replay of tools.pay.1=lost")
+    ran.came_to(1, failed=1).replayed("tools.pay.1=lost")
 
 
 def test_a_replay_that_finds_nothing_shows_its_calls_and_the_reported_outcome(example: Any) -> None:
     ran = example({"test_it": TESTS}).run("test_it.py::test_reads", "--saga-plan=")
 
-    ran.came_to(0, passed=1).says("no problems in the replay of no fault", "   1 shop.", "= returned")
+    ran.came_to(0, passed=1).replayed("", problems=0).says("   1 shop.", "= returned")
 
 
 COMPARED = """

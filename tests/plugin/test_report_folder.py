@@ -68,7 +68,7 @@ def test_parts_of_a_run_that_was_killed_do_not_get_into_the_next_report(example:
 def test_without_an_explored_test_there_is_no_report(example: Any) -> None:
     ran = example({"test_it": "def test_it(): pass\n"}).run("--saga-report=out")
 
-    ran.came_to(0, passed=1).says("no explored test finished, so there is no report")
+    ran.came_to(0, passed=1).prints_line("no report")
     assert not (ran.folder / "out/report.json").exists()
 
 

@@ -17,7 +17,7 @@ def project(toml: str, options: str = "") -> dict[str, str]:
 
 
 def test_systems_of_the_project_are_those_of_its_tests(example: Any) -> None:
-    example(project("")).run("-v").came_to(0, passed=1).says("(all ", " plans with up to 2 faults: ")
+    example(project("")).run("-v").came_to(0, passed=1).passed_all_plans("test_it", faults=2)
 
 
 @pytest.mark.parametrize(
@@ -31,7 +31,10 @@ def test_systems_of_the_project_are_those_of_its_tests(example: Any) -> None:
 def test_the_nearest_setting_wins(example: Any, toml: str, decorator: str, line: list[str], k: int) -> None:
     ran = example(project(toml, decorator)).run("-v", *line).came_to(0, passed=1)
 
-    ran.says(*(["(all ", f" plans with up to {k} fault"] if k else ["(1 plan without faults: 1 run)"]))
+    if k:
+        ran.passed_all_plans("test_it", faults=k)
+    else:
+        ran.prints_line("1 plan", "1 run")
 
 
 def test_exclusions_of_project_and_decorator_add_up(example: Any) -> None:

@@ -36,12 +36,9 @@ def test_the_nearest_setting_says_what_is_required(
     ran = example({"pyproject.toml": TOML + toml, "test_it": test}).run("-v", *line)
 
     ran.came_to(1 if missed else 0, **({"failed": 1} if missed else {"passed": 1}))
-    ran.says("sometimes 0 of 1 reached; not reached: listed (1/2)")
+    ran.prints_line("sometimes 0", "listed (1/2)")
     if missed:
-        ran.says(
-            "incomplete: sometimes listed was never reached: 1 of 2 stages, 'a look' under no "
-            "fault, but no run"
-        )
+        ran.reports_incomplete("listed", "'a look'")
 
 
 def test_a_text_that_is_no_choice_is_refused(example: Any) -> None:

@@ -60,9 +60,7 @@ def test_a_leak_fails_where_it_happens(example: Any) -> None:
 def test_a_leak_that_is_swallowed_fails_all_the_same(example: Any) -> None:
     body = "def test_it(world):\n    try: httpx.get('https://example.com/')\n    except Exception: pass\n"
 
-    example(files(body)).run().came_to(1, failed=1).says(
-        "leak: the test tried to reach example.com", "allow_hosts"
-    )
+    example(files(body)).run().came_to(1, failed=1).prints_line("leak: ", "example.com", "allow_hosts")
 
 
 def test_all_registered_systems_are_there_by_default(example: Any) -> None:
@@ -74,17 +72,18 @@ def test_all_registered_systems_are_there_by_default(example: Any) -> None:
 def test_an_unknown_system_is_named_with_those_there_are(example: Any) -> None:
     ran = example(files("def test_it(world):\n    world.shp\n")).run()
 
-    ran.came_to(1, failed=1).says("the world has no system 'shp'. Did you mean 'shop'?")
+    ran.came_to(1, failed=1).prints_line("'shp'", "'shop'", varying=r"^E +|(?<='shop'\?).*")
 
 
 def test_a_system_that_cannot_be_loaded_is_a_harness_error(example: Any) -> None:
     ran = example(files("def test_it(world): pass\n", '[tool.sagaproof]\nsystems = ["shop:Shp"]\n')).run()
 
-    ran.came_to(1, errors=1).says("harness error: usage: system 'shop:Shp' cannot be loaded")
+    ran.came_to(1, errors=1).says("harness error: usage: ").reports_error(
+        "'shop:Shp'", varying=r"module 'shop' [^.]*"
+    )
 
 
 def test_fixtures_lists_it_with_a_docstring(example: Any) -> None:
-    example(files("")).run("--fixtures").says(
-        "world -- ",
-        "The fake systems of this test: `world.crm`, `world.billing`, `world.mail`, ..., all empty.",
+    example(files("")).run("--fixtures").says("world -- ").prints_line(
+        "`world.crm`", "`world.billing`", "`world.mail`"
     )

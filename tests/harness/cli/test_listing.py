@@ -7,6 +7,7 @@ import re
 
 import pytest
 from tests.harness.cli.till import RIGHT, Register
+from tests.messages import assert_any_message
 
 from sagaproof._cli import main as cli
 from sagaproof._model.fault_table import FAULTS
@@ -93,8 +94,8 @@ def test_list_of_faults_is_by_family_and_has_operations_that_are_alike_together(
     assert max(map(len, out.splitlines())) <= 80
     for title in {fault.family for fault in FAULTS.values()}:
         assert f"\nfaults, {title}" in out
-    assert '\nfaults, lie: only with families=["lie"]\n' in out
-    assert "\nfaults, cancel: if the saga is asynchronous\n" in out
+    assert_any_message(out.splitlines(), "faults, lie: ", 'families=["lie"]')
+    assert_any_message(out.splitlines(), "faults, cancel: ")
     assert re.search(r"\n  500 +not applied, 500 \(with statuses=all\) *\n", out)
     forward = out.partition("applicable faults by operation, forward\n")[2].partition("\napplicable faults")[
         0

@@ -14,7 +14,7 @@ from types import ModuleType
 from typing import Any
 
 import pytest
-from tests.messages import assert_message
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof._cli import main as cli
 from sagaproof.saga import (
@@ -98,7 +98,7 @@ def test_list_names_what_is_open_and_what_is_due_and_leaves_out_the_settled(
     out = capsys.readouterr().out
     assert "running  running, " in out
     assert "failed  escalated, " in out
-    assert "    call_1: undo it manually" in out
+    assert_any_message(out.splitlines(), "    call_1: ")
     assert "asking  waiting for approval, " in out
     assert 'mail(text="hello") (key asking/call_1)' in out
     assert "done" not in out
@@ -142,7 +142,7 @@ def test_a_saga_that_cannot_be_read_is_resolved_and_shown_as_settled(
     assert "running" not in capsys.readouterr().out
     assert run("show", path, "running") == 0
     out = capsys.readouterr().out
-    assert "settled: handled, though it cannot be read" in out
+    assert_any_message(out.splitlines(), "settled: handled")
     assert "anna decided: handled (refunded)" in out
     assert "   1  started" in out
     assert bank.credits

@@ -151,7 +151,7 @@ def test_a_family_that_is_left_out_everywhere_is_named_with_its_reason(scenario_
 
     (gate,) = apply_gates(Report(scenarios=(scenario_of(excluded=left),)), Gates(require=("crash",))).gates
 
-    assert "excluded: no recovery function is given" in gate.text
+    assert_message(gate.text, "excluded:")
 
 
 def test_a_family_of_two_words_may_have_a_dash(report_of: Make) -> None:

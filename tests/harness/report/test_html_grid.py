@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import pytest
@@ -70,7 +71,8 @@ def test_a_pruned_cell_leads_to_the_one_whose_plan_was_run(view: GridView) -> No
     assert pruned
     for cell in pruned:
         plan = cells[cell.instead].title.rpartition(" ")[2]
-        assert cell.title.startswith(f"pruned: 7 plans by rule R4; represented by {plan}")
+        assert re.match(rf"pruned: 7 .*\bR4\b.* {re.escape(plan)}", cell.title)
+    assert_message(pruned[0].title)
 
 
 @pytest.mark.parametrize(

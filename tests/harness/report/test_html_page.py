@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import pytest
 from tests.harness.report.browser.made import known, made
+from tests.messages import assert_any_message
 
 from sagaproof import History, ToolError, Verdict, World
 from sagaproof._checks import catalogue
@@ -222,7 +223,7 @@ def test_new_problems_of_all_scenarios_come_first_by_harm() -> None:
     cards = re.findall(r'<details class="card problem (\w+) (\w+)".*?( open)?>', page)
     new = [("new", severity, " open") for severity in ("critical", "high", "low") for _ in range(2)]
     assert cards == [*new, *(("known", severity, "") for severity in ("critical", "high", "low"))]
-    assert "Accepted by the baseline: TICKET-1" in page
+    assert_any_message(sorted(set(re.split(r"<[^>]+>", page))), "TICKET-1")
 
 
 def test_expected_problems_are_not_shown_as_failures() -> None:

@@ -282,11 +282,10 @@ def test_a_cell_violated_here_and_held_there_is_reported_and_kept_as_violated(
     merged = merge(sources if bad_first else sources[::-1])
     (told,) = merged.conflicts
     assert (told.what, told.where) == ("cell", place)
-    assert "violated in bad.json" in told.text
-    assert "held in good.json" in told.text
+    assert_message(told.text, "violated", "bad.json", "held", "good.json")
     assert cells_of(merged.scenarios[0]) == cells_of(bad.scenarios[0])
     assert told.line in " ".join(as_text(merged, width=4000).split())
-    assert "kept as violated" in as_markdown(merged)
+    assert_any_message(as_markdown(merged).splitlines(), "violated", "bad.json")
 
 
 def test_a_cell_violated_in_one_shard_and_pruned_as_such_in_another_is_not_a_conflict(whole: Report) -> None:

@@ -91,7 +91,8 @@ def test_a_stored_merge_can_be_completed_by_a_new_shard(stored):
 
     (scenario,) = merged(stored(merged(first, second)), third).scenarios
 
-    assert scenario.incomplete == (UNDO.text, "6 plans were skipped: time was up")
+    assert scenario.incomplete == (UNDO.text, skipped_plans(6, "time was up").text)
+    assert_message(scenario.incomplete[1], 6, "time was up")
 
 
 def test_shards_that_word_their_notices_differently_are_merged():
@@ -101,7 +102,7 @@ def test_shards_that_word_their_notices_differently_are_merged():
 
     (scenario,) = merged(first, second).scenarios
 
-    assert scenario.incomplete == (UNDO.text, "7 plans were skipped: time was up")
+    assert scenario.incomplete == (UNDO.text, skipped_plans(7, "time was up").text)
 
 
 def test_a_text_that_resembles_another_kind_is_not_taken_for_it():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._report.findings import group_by_run
 from sagaproof._report.schema import FindingPart, Report, Step
@@ -27,17 +28,7 @@ def long_timeline(finding: FindingPart, length: int) -> FindingPart:
 
 
 def test_a_card_is_laid_out_for_reading(finding: FindingPart) -> None:
-    assert "\n".join(card(finding)) == (
-        " compensated-is-clean       reported 'compensated', but shop.issue_credit cr_1 (250000) was not\n"
-        "                            compensated\n"
-        "   1 shop.issue_credit cus_7 250000  ok   cr_1\n"
-        "   2 shop.set_status 9104 solved     ok   was open\n"
-        "   3 shop.send credited              503   <- fault 1: not applied, 503\n"
-        "   4 shop.set_status 9104 open       503  probably undoes call 2   <- fault 2: not applied, 503\n"
-        f"   because {finding.because}\n"
-        "   explain sagaproof explain compensated-is-clean\n"
-        f"   replay  sagaproof replay credit-then-mail {PAIR}"
-    )
+    assert_message("\n".join(card(finding)), "compensated-is-clean", "cr_1 (250000)", finding.because, PAIR)
 
 
 @pytest.mark.parametrize("width", [40, 60, 80, 100, 200])

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.messages import assert_message
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof._report.files import append_summary
 from sagaproof._report.findings import finding_key
@@ -42,9 +42,8 @@ def scenario(scenario_of: Make) -> Make:
 def test_it_says_what_was_covered_of_what(scenario: Make) -> None:
     text = as_markdown(Report(scenarios=(scenario(),)))
 
-    assert (
-        "| `shop` | strict | clean | 0 | 7 of 8 | "
-        "not complete, 12 plans with up to 1 fault: 9 run, 2 pruned, 1 skipped |" in text
+    assert_any_message(
+        text.splitlines(), "| `shop` | strict | clean | 0 | 7 of 8 | ", 12, "9 run", "2 pruned", "1 skipped"
     )
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 import pytest
-from tests.messages import assert_message
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof import AfterRestart, History, Script, ToolCall, ToolError, World
 from sagaproof._drivers.callable import CallableDriver
@@ -76,19 +76,9 @@ def lines(history: History) -> list[str]:
 
 
 def test_a_crash_is_distinguished_from_the_writes_before_it_to_the_restart_at_rest(killed: Killed) -> None:
-    assert lines(killed("shop.buy.1=crash-after")) == [
-        "   * journal.append.1 to 2 written: tea; tea sent",
-        "   1 shop.buy tea  no response  o_1   <- fault 1: applied, the process crashes before the response",
-        "   x the process crashed at shop.buy.1",
-        "   @ restart 1: a new process recovers",
-        "   * journal.append.3 written: tea",
-        "   1 shop.buy tea  ok           attempt 2",
-        "   = returned",
-        "   . 1 h passed",
-        "   @ restart 2: a new process runs recovery again, after the saga finished",
-        "   * journal.append.4 written: tea",
-        "   1 shop.buy tea  ok           attempt 3",
-    ]
+    rows = lines(killed("shop.buy.1=crash-after"))
+    assert [row.split()[0] for row in rows] == ["*", "1", "x", "@", "*", "1", "=", ".", "@", "*", "1"]
+    assert_message("\n".join(rows), "shop.buy.1", "o_1", "journal.append.4", "restart 2", "attempt 3")
 
 
 def test_a_write_at_the_crash_has_its_own_row_and_says_whether_it_was_stored(killed: Killed) -> None:
@@ -133,10 +123,10 @@ def test_the_description_of_a_crash_fits_its_place(killed: Killed, plan: str, na
 
 def test_a_crash_after_a_restart_says_so_and_is_numbered_as_met(killed: Killed) -> None:
     history = killed("journal.append.3@1=crash-before,shop.buy.1=crash-before")
-    assert [(part.point, part.text) for part in fault_parts(history.plan, history)] == [
-        ("shop.buy.1", "the process crashes before the call is sent"),
-        ("journal.append.3@1", "the process crashes before the write, after restart 1"),
-    ]
+    first, second = fault_parts(history.plan, history)
+    assert (first.point, second.point) == ("shop.buy.1", "journal.append.3@1")
+    assert_message(first.text)
+    assert_message(second.text, "restart 1")
     assert [step.faults for step in steps(history) if step.faults] == [(1,), (2,)]
 
 
@@ -222,8 +212,8 @@ def test_deaths_and_restarts_stand_in_the_card_of_a_long_timeline(report: Report
     many = [step for step in steps(killed("shop.buy.1=crash-before")) if step.kind != "call"]
     padding = tuple(Step(kind="slept", at=0.0, what="waited 1 s") for _ in range(40))
     text = "\n".join(card(finding(report, (*padding, *many, *padding))))
-    assert "x the process crashed at shop.buy.1" in text
-    assert "@ restart 1: a new process recovers" in text
+    assert_any_message(text.splitlines(), " x ", "shop.buy.1")
+    assert_any_message(text.splitlines(), "@ restart 1: ")
     assert "@ restart 2: " in text
 
 

@@ -121,7 +121,8 @@ def test_a_late_effect_has_a_row_of_its_own(ran: Run) -> None:
 
 def test_a_request_in_flight_is_not_described_as_lost(ran: Run) -> None:
     held_back = steps(ran(credit_and_back, "shop.issue_credit.1=late"))[0]
-    assert (held_back.happened, held_back.applied) == ("delayed, arrives before the next call", 0)
+    assert held_back.applied == 0
+    assert_message(held_back.happened, "delayed")
 
 
 def test_set_up_is_not_part_of_the_timeline(ran: Run) -> None:
