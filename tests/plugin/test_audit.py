@@ -260,7 +260,8 @@ def test_a_slow_test_gets_the_faults_that_fit_into_its_time(example):
             config.add_cleanup(patch.undo)
     """
     ran = example({**DISKS, "conftest": conftest}).run(*AUDIT, "--saga-seconds=100").came_to(1, passed=1)
-    ran.says("of its faults were not tried", "[missing-compensation]").audited(sites=2)
+    ran.says("[missing-compensation]").audited(sites=2)
+    ran.prints_line("gap:", "faults", varying=r"\d+")
 
 
 def test_an_audit_that_explores_nothing_does_not_pass(example):

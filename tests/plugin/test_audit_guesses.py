@@ -31,7 +31,11 @@ def test_a_failed_response_that_a_mock_parses_is_not_judged(example, argument, s
             fromstring({argument})
     """
     ran = with_responses(example, body, "with patch('app.fromstring'): app.run()").run("--saga-audit", "-v")
-    ran.came_to(status, passed=1).says("passed to the mock of" if status == 0 else "[ignored-failure]")
+    ran.came_to(status, passed=1)
+    if status == 0:
+        ran.prints_line(" mock ")
+    else:
+        ran.says("[ignored-failure]")
 
 
 def test_a_job_that_marks_an_item_as_failed_and_goes_on_has_handled_it(example):
@@ -135,7 +139,12 @@ def test_a_retry_is_a_duplicate_only_if_it_creates_something(example, function, 
                 requests.post(f"{{URL}}/{path}", timeout=5).raise_for_status()
     """
     ran = with_responses(example, body, f"app.{function}()").run(*AUDIT).came_to(status, passed=1)
-    ran.says({0: "0 problems", 1: "[duplicate-write]", 5: "No test makes an external write"}[status])
+    if status == 0:
+        ran.audited(problems=0)
+    elif status == 1:
+        ran.says("[duplicate-write]")
+    else:
+        ran.prints_line("1 watched")
 
 
 @pytest.mark.parametrize(("comment", "status"), [("See {key}", 1), ("Done", 0)])

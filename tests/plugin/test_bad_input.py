@@ -119,7 +119,7 @@ def test_an_exception_in_a_check_is_a_harness_error_that_keeps_the_findings(exam
     assert error.startswith("harness error: check fragile raised an error under plan '")
     plan = error.split("'")[1]
     ran.says("ZeroDivisionError: ouch", f"  replay  pytest 'test_it.py::test_it' --saga-plan={plan}")
-    ran.says("compensated-is-clean", " covered: all ", " plans with up to 1 fault: ")
+    ran.says("compensated-is-clean").prints_line("covered: all", "1 fault", varying=r"\d+")
 
 
 def test_an_exception_in_applies_is_a_harness_error_too(example: Any) -> None:

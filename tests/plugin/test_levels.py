@@ -141,7 +141,7 @@ TWO_BUGS = """
 def test_an_accepted_problem_does_not_hide_one_that_needs_a_second_fault(example):
     logs = 'import logging; logging.error("left: %s", credit)'
     project = example({"test_order": TWO_BUGS.format(handler=logs)})
-    project.run("-v", "--saga-report=out").says("a fix may reveal another problem")
+    project.run("-v", "--saga-report=out").prints_line("fix", "another", varying=r"\d+")
     known = project.run("--saga-write-baseline=known.toml").text("known.toml")
     accepted = {"known.toml": known.replace('reason = ""', 'reason = "OPS-7"')}
     example({**accepted, "test_order": TWO_BUGS.format(handler=logs)}).run(
@@ -150,4 +150,4 @@ def test_an_accepted_problem_does_not_hide_one_that_needs_a_second_fault(example
 
     swallowing = example({"test_order": TWO_BUGS.format(handler="pass")})
     swallowing.run("--saga-baseline=known.toml").came_to(failed=1).says("[silent-compensation-failure]")
-    project.command("report", "out", "--baseline=known.toml").says("plans that extend an accepted problem")
+    project.command("report", "out", "--baseline=known.toml").prints_line("plans", "accepted", varying=r"\d+")

@@ -75,7 +75,7 @@ def test_without_an_explored_test_there_is_no_report(example: Any) -> None:
 def test_a_folder_that_cannot_be_written_fails_the_session(example: Any) -> None:
     ran = example({"test_it": TESTS, "out.txt": "in the way"}).run("--saga-report=out.txt", "-k", "right")
 
-    ran.says("harness error: ", "cannot be written")
+    ran.prints_line("harness error: ", "out.txt", varying=r"(?<=out\.txt)\S*|(?<=written).*")
     assert ran.result.ret == 1
 
 

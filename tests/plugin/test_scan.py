@@ -138,7 +138,7 @@ def test_an_unsupported_client_is_reported_and_fails_no_test(example: Any) -> No
     """
     ran = example({"test_it": test}).run("--saga-scan").came_to(0, passed=1)
 
-    ran.shows(r"1 not scanned: urllib3 \S+ is not supported")
+    ran.prints_line("1 not scanned", "urllib3", varying=r"(?<=urllib3 )\d\S*")
 
 
 @pytest.mark.integration

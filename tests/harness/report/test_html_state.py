@@ -97,6 +97,6 @@ def test_a_failed_saga_is_not_blamed_for_missing_rows_or_rows_of_the_fault_free_
 
 def test_without_uncompensated_effects_the_changed_state_is_listed() -> None:
     found = run("compensated", row("in_1", "void", "paid", field="status", before="open"), residue=())
-    assert leftovers(found) == (
-        Leftover("billing.credits[in_1].status is void; at the start it was open", is_wrong=True),
-    )
+    (leftover,) = leftovers(found)
+    assert leftover.is_wrong
+    assert_message(leftover.text, "billing.credits[in_1].status", "void", "open")

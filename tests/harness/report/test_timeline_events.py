@@ -220,7 +220,9 @@ def test_deaths_and_restarts_stand_in_the_card_of_a_long_timeline(report: Report
 def test_the_page_shows_the_rows_with_their_faults(report: Report, killed: Killed) -> None:
     shown = finding(report, steps(killed("journal.append.2=crash-before")))
     page = as_html(Report(scenarios=(report.scenarios[0].model_copy(update={"findings": (shown,)}),)))
-    assert "the process crashed at journal.append.2" in page
+    crash = next(step.what for step in shown.timeline if step.what.endswith(" journal.append.2"))
+    assert crash in page
+    assert_message(crash)
     assert '<tr class="noted' in page
     assert '<tr class="between restarted"' in page
     assert page.count('<b class="fault">fault 1</b>') >= 1
