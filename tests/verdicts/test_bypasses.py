@@ -68,7 +68,7 @@ def test_a_machine_names_its_gaps(db):
 
     with suppress(AssertionError, ExceptionGroup):  # the findings do not matter here
         Agent.run(settings(max_examples=5, derandomize=True, database=None, phases=[Phase.generate]))
-    campaign = {"problems": 0, "status": "clean", "notes": [], "failed": False, "warnings": [], "level": ""}
+    campaign = {"problems": 0, "status": "clean", "failed": False, "messages": {}, "level": ""}
     summary = {"name": "Agent", "result": RESULTS.pop().as_json(), "campaign": campaign}
     assert machine_lines([summary], verbose=False)[0].endswith("; gaps: database writes")
 

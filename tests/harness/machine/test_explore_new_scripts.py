@@ -91,7 +91,7 @@ def test_a_compensation_gets_the_core_faults_that_random_search_missed(is_reache
         found = {one.kind.problem: str(one.trial.plan) for one in fill_matrix(made)}
         made.note_untested()
     assert found["silent-compensation-failure"] == "till.void.1=503"
-    assert made.notes == []
+    assert made.notices == []
 
 
 def test_a_compensation_that_never_ran_is_noted():

@@ -12,9 +12,8 @@ def test_the_other_warnings_are_counted(failed, shown):
     campaign = {
         "problems": 0,
         "status": "clean",
-        "notes": [],
         "failed": failed,
-        "warnings": warnings,
+        "messages": {"warning": warnings},
         "level": "",
     }
     _, *lines, count = machine_lines([{"result": result, "campaign": campaign}], verbose=False)
