@@ -237,7 +237,7 @@ def test_a_report_without_problems_shows_one_for_each_violated_check() -> None:
     scenario = made(scenarios=1).scenarios[0].model_copy(update={"problems": ()})
     page = as_html(Report(scenarios=(scenario,)))
     assert page.count('class="card problem new') == len({one.check for one in scenario.findings}) == 5
-    assert page.count("<dt>fix</dt>") == 5  # from the page of each check
+    assert page.count("<dt>fix</dt>") == 4  # from the pages of the built-in checks; one is custom
 
 
 def test_a_pass_shows_its_level_the_next_one_and_its_warnings(report: Report) -> None:
