@@ -42,7 +42,7 @@ class MachineResult:
     session: Session
     programs: dict[Kind, str]
     error: Exception | None = None
-    """What the machine raised. Its test may have caught that, but the machine has still not passed."""
+    """The exception that ended the search. It is reported even if the test catches it."""
 
     def require_not_vacuous(self) -> None:
         """Raise `VacuousMachine` if no call took effect or no fault was injected."""
