@@ -174,9 +174,10 @@ def test_a_failure_that_needs_other_state_is_reported_with_its_steps():
 
     with pytest.raises(Violation) as caught:
         run(Flags)
-    notes = "\n".join(caught.value.__notes__)
-    assert "state.break_it()" in notes
-    assert_message(notes, varying=r"(?s)^.*state\.teardown\(\)")
+    # Hypothesis writes all notes but the last, and adds one where the variable CI is set.
+    *steps, explanation = caught.value.__notes__
+    assert "state.break_it()" in "\n".join(steps)
+    assert_message(explanation)
 
 
 def test_a_rule_that_calls_a_service_itself_is_an_error():
