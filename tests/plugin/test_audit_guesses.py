@@ -247,6 +247,7 @@ def test_a_database_that_cannot_be_declared_is_left_out(example):
     project.run("--saga-audit", "-v").came_to(0, passed=2).prints_line(
         "gap:", "database", "left out", varying=r"(?<=because ).*"
     ).audited(sites=1)
+    project.run(*AUDIT).prints_line("gap:", "database writes", "1 test")
     project.command("init", "--from-test", "test_store.py::test_order")
     project.run("test_store_saga_order.py", apart=True).came_to(0, passed=1)
 
@@ -261,7 +262,12 @@ def test_the_scan_counts_commits_beside_an_external_write(example):
 
 @pytest.mark.parametrize(
     ("path", "field", "status"),
-    [("/authn/login", "user", 0), ("/issue", "grant_type", 0), ("/issue", "user", 1)],
+    [
+        ("/authn/login", "user", 0),
+        ("/issue", "grant_type", 0),
+        ("/issue", "user", 1),
+        ("/create_login", "user", 1),
+    ],
 )
 def test_authenticating_is_no_write(example, path, field, status):
     body = f"""

@@ -28,7 +28,7 @@ from sagaproof._report.formatting import PathShortener, one_line
 from sagaproof._report.json_file import as_json
 from sagaproof._report.problems import new_problems
 from sagaproof._report.schema import ProblemPart, Report, ScenarioPart
-from sagaproof._report.text.messages import notice_messages
+from sagaproof._report.text.messages import gap_names, notice_messages
 from sagaproof._report.text.trace import replay_lines
 from sagaproof._sandbox import real_time
 from sagaproof._search.campaign import Campaign
@@ -64,6 +64,8 @@ def explore_test(
         "known": 0,
         "accepted": [],
         "messages": [],
+        "gaps": [],
+        "warnings": [],
         "trace": [],
         "whole": "",
     }
@@ -76,6 +78,7 @@ def explore_test(
         is_explored = _explore(item, inference, session, deadline, result, helpers)
         if not is_explored and inference.tables is not None and real_time.monotonic() < deadline:
             result["messages"].append(f"gap: its database is left out, because {result['reason']}")
+            result["gaps"].append("database writes")
             inference = Inference(recording, with_database=False)
             is_explored = _explore(item, inference, session, deadline, result, helpers)
         if is_explored:
@@ -164,7 +167,10 @@ def _conclude(
     result["problems"] = [problem.model_dump_json() for problem in new]
     result["known"] = len(problems) - len(new)
     result["accepted"] = list(inference.accepted_failures())
-    result["messages"] += map(str, notice_messages(part, verbose=True))
+    messages = notice_messages(part, verbose=True)
+    result["messages"] += map(str, messages)
+    result["gaps"] += gap_names(part)
+    result["warnings"] = [message.text for message in messages if message.kind == "warning"]
     result["trace"] = [] if part.replayed is None or new else replay_lines(part.replayed)
     result["whole"] = _publish(report, session)
     return True

@@ -11,9 +11,9 @@ class Obstacle(StrEnum):
 
     NO_PASSING_TEST = "reached only by tests that did not pass"
     ONLY_FAILURES = "reached only by tests of failures"
-    OUTSIDE_SAGA = "reached only outside the call that was explored; add a test for each (-v lists them)"
+    OUTSIDE_SAGA = "reached only outside the call that was explored"
     ERROR = "in tests that could not be explored"
-    TIME = "left when the time ran out; raise it with --saga-seconds, or select fewer tests"
+    TIME = "left when the time ran out"
 
 
 class SiteResult(TypedDict):
@@ -28,6 +28,7 @@ class TestResult(TypedDict):
 
     `problems` are JSON texts. `whole` is the report as JSON, if that is needed at the end. `trace` is that of
     a replay without problems. `accepted` describes the failures that the code seems to accept on purpose.
+    `messages` are printed with -v. Without it, the `gaps` are named and the `warnings` are counted.
     """
 
     nodeid: str
@@ -39,6 +40,8 @@ class TestResult(TypedDict):
     known: int
     accepted: list[str]
     messages: list[str]
+    gaps: list[str]
+    warnings: list[str]
     trace: list[str]
     whole: str
 

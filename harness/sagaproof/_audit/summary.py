@@ -15,6 +15,10 @@ from sagaproof._report.text.card import details_hint, place_of, problem_card
 
 _REASON_MAX: Final = 200
 _ALSO_MAX: Final = 3
+_ADVICE: Final[dict[str, str]] = {
+    Obstacle.OUTSIDE_SAGA: "; add a test for each (-v lists them)",
+    Obstacle.TIME: "; raise it with --saga-seconds, or select fewer tests",
+}
 
 
 class Listed(NamedTuple):
@@ -80,11 +84,8 @@ def summary_lines(results: Results, *, width: int, verbose: bool) -> Iterator[st
     if verbose:
         for site in sorted(results["sites"].values(), key=lambda site: site["text"]):
             yield f"{site['text']}: {site['obstacle'] or 'explored'}"
-    elif accepted := {
-        text.partition(" ")[0].partition("=")[0] for test in tests for text in test["accepted"]
-    }:
-        operations = plural(len(accepted), "operation")
-        yield f"warning: the code seems to accept failures of {operations} on purpose; see -v"
+    else:
+        yield from _condensed_messages(tests)
     yield from results["errors"]
     yield from unknown_lines(results["unknown"], verbose=verbose)
     if results["blocked"]:
@@ -120,6 +121,20 @@ def _test_lines(test: TestResult, results: Results, *, verbose: bool) -> Iterato
         yield from (f"  {message}" for message in test["messages"])
 
 
+def _condensed_messages(tests: list[TestResult]) -> Iterator[str]:
+    """Yield the gaps and warnings of all tests in a few lines, because most tests of a project share them."""
+    gaps = Counter(name for test in tests for name in set(test["gaps"]))
+    for name, count in sorted(gaps.items()):
+        yield f"gap: {name}, in {plural(count, 'test')}; see -v"
+    accepted = {text.partition(" ")[0].partition("=")[0] for test in tests for text in test["accepted"]}
+    if accepted:
+        operations = plural(len(accepted), "operation")
+        yield f"warning: the code seems to accept failures of {operations} on purpose; see -v"
+    warnings = {text for test in tests for text in test["warnings"]}
+    if warnings:
+        yield f"{plural(len(warnings), 'warning')} with -v"
+
+
 def _totals(results: Results, problems: list[ProblemPart]) -> Iterator[str]:
     sites = results["sites"].values()
     if not sites and results["errors"]:
@@ -139,4 +154,5 @@ def _totals(results: Results, problems: list[ProblemPart]) -> Iterator[str]:
     explored, runs = obstacles.pop("", 0), sum(test["runs"] for test in results["tests"])
     done = f"{plural(explored, 'call site')} explored in {plural(runs, 'run')}"
     yield f"{done}, {obstacles.total()} not explored"
-    yield from (f"  {count} {obstacle}" for obstacle, count in obstacles.most_common())
+    for obstacle, count in obstacles.most_common():
+        yield f"  {count} {obstacle}{_ADVICE.get(obstacle, '')}"

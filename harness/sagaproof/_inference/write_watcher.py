@@ -30,8 +30,9 @@ from sagaproof._wire.verbs import effect_of
 
 _FIXTURE_CALLS: Final = frozenset({fixture_caller_name(), "_callSetUp", "_callTearDown", "_callCleanup"})
 _READ_PATH: Final = re.compile(
-    r"[/:_](search|query|lookup|validate|quotes?|preview|estimate|completions|embeddings"
-    r"|token|log[-_]?in|sign[-_]?in|authenticate|introspect)/?$"  # a session is no business effect
+    r"[/:_](search|query|lookup|validate|quotes?|preview|estimate|completions|embeddings|token)/?$"
+    # A session is no business effect. These must be a whole segment, because /create_login is a write.
+    r"|/(log[-_]?in|sign[-_]?in|authenticate|introspect)/?$"
 )
 _METHOD_IN_PATH: Final = re.compile(r"/(\w+\.\w+|[a-z]+[A-Z]\w+)$")
 """The end of a path such as `/api/users.list` or `/getUpdates`."""
