@@ -188,7 +188,7 @@ def _expectation(scenario: Scenario, settings: Settings, campaign: Campaign) -> 
     if scenario.expected is None or campaign.errors:
         return None
     if _search_space(settings) != _search_space(scenario.settings):
-        Collector(campaign).detail(
+        Collector(campaign).note(
             "expected findings were not compared, because the settings differ from the scenario's own"
         )
         return None
