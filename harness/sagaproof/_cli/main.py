@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
-from importlib.metadata import version
 from typing import Annotated
 
 import typer
 
+import sagaproof
 from sagaproof._cli import saga
 from sagaproof._cli.common import EXIT_CODES, USAGE_ERROR, CommandExit, echo
 
@@ -65,7 +65,7 @@ def _global_options(
     *, show_version: Annotated[bool, typer.Option("--version", help="Print the version.")] = False
 ) -> None:
     if show_version:
-        typer.echo(f"sagaproof {version('sagaproof')}")
+        typer.echo(f"sagaproof {sagaproof.__version__}")
         raise CommandExit(0)
 
 
