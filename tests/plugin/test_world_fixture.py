@@ -72,7 +72,8 @@ def test_all_registered_systems_are_there_by_default(example: Any) -> None:
 def test_an_unknown_system_is_named_with_those_there_are(example: Any) -> None:
     ran = example(files("def test_it(world):\n    world.shp\n")).run()
 
-    ran.came_to(1, failed=1).prints_line("'shp'", "'shop'", varying=r"^E +|(?<='shop'\?).*")
+    # Newer versions of Python append a suggestion of their own.
+    ran.came_to(1, failed=1).prints_line("'shp'", "'shop'", varying=r"^E +|\?.*")
 
 
 def test_a_system_that_cannot_be_loaded_is_a_harness_error(example: Any) -> None:
