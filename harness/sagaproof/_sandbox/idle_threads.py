@@ -90,20 +90,40 @@ def is_blocked(frame: FrameType, *, indefinitely: bool = False) -> bool:
 
 
 def loop_thread_of(thread: threading.Thread) -> int | None:
-    """For an anyio worker, the ident of the thread that runs its event loop."""
-    if not type(thread).__module__.startswith("anyio."):
+    """For an anyio worker, the ident of the thread that runs the event loop for which it works."""
+    if not _is_anyio_worker(thread):
         return None
-    return thread_of(getattr(thread, "loop", None))
+    if not is_shared_worker(thread):
+        return thread_of(getattr(thread, "loop", None))
+    for frame in frames_of(stacks().get(thread.ident or 0)):
+        if frame.f_code.co_qualname == "WorkerThread._run_job":
+            return thread_of(frame.f_locals.get("loop"))
+    return None
+
+
+def _is_anyio_worker(thread: threading.Thread) -> bool:
+    return type(thread).__module__.startswith("anyio.")
+
+
+def is_shared_worker(thread: threading.Thread) -> bool:
+    """Whether this is a worker of the pool that all event loops share since anyio 4.17.
+
+    Such a worker outlives the loop that started it, and anyio replaces its pool in a forked child.
+    """
+    return _is_anyio_worker(thread) and not hasattr(thread, "loop")
 
 
 def idle_pools() -> dict[int, ThreadPoolExecutor | None]:
-    """Return the pool of each idle worker by thread ident, or None if the pool is gone.
+    """Return the pool of each idle worker by thread ident, or None if there is no pool to reset in a child.
 
     An idle pool does not prevent a fork, because the child starts new workers when it needs them.
     """
-    pools = {}
+    pools: dict[int, ThreadPoolExecutor | None] = {}
+    shared = {thread.ident for thread in threading.enumerate() if is_shared_worker(thread)}
     for ident, innermost in stacks().items():
         if is_idle(innermost):
+            if ident in shared:
+                pools[ident] = None
             for frame in frames_of(innermost):
                 if frame.f_code.co_name == "_worker":
                     pools[ident] = frame.f_locals["executor_reference"]()

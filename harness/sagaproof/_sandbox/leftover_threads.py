@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.call_sites import site_of_frame, stacks
 from sagaproof._sandbox.cpu_time import CpuAwareStopwatch
-from sagaproof._sandbox.idle_threads import is_idle
+from sagaproof._sandbox.idle_threads import is_idle, is_shared_worker
 from sagaproof._sandbox.thread_pools import jobs_about_to_start, used_workers
 
 JOIN_S: Final = 0.2
@@ -39,11 +39,13 @@ class ThreadsOfRun:
 
     def __init__(self) -> None:
         self._before: frozenset[threading.Thread] = frozenset()
+        self._available: set[threading.Thread] = set()  # anyio's workers, whose jobs we do not track
         self.alive: tuple[threading.Thread, ...] = ()
 
     def begin(self) -> None:
         """Record the threads that do not belong to the run."""
         self._before = frozenset(threading.enumerate())
+        self._available = {thread for thread in self._before if is_shared_worker(thread) and _is_idle(thread)}
         used_workers.clear()
 
     def end(self) -> tuple[Straggler, ...]:
@@ -52,7 +54,8 @@ class ThreadsOfRun:
         patience = CpuAwareStopwatch()
         while jobs_about_to_start(None) and patience.elapsed() < JOIN_S:
             real_time.sleep(_HANDOVER_S)
-        started = [t for t in threading.enumerate() if t not in self._before or t in used_workers]
+        older = self._before - self._available
+        started = [t for t in threading.enumerate() if t not in older or t in used_workers]
         for thread in started:
             if thread not in self._before:
                 thread.join(_HANDOVER_S)

@@ -203,7 +203,8 @@ class _Functions:
             real_time.sleep(length)
             return
         clock = run.clock
-        if threading.active_count() > run.thread_count or run.has_adopted or pending_jobs(run):
+        has_threads = get_ident() != run.owner or threading.active_count() > run.thread_count
+        if has_threads or run.has_adopted or pending_jobs(run):
             # Somebody may be waiting for another thread of the run: let it have its turn.
             real_time.sleep(min(length, _GIVEN_WAY_S))
         if job := current_job():

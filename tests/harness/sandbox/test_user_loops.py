@@ -18,6 +18,7 @@ from tests.messages import raises_message
 
 from sagaproof._sandbox import loop_waiter, real_time
 from sagaproof._sandbox.interrupts import SagaStopped
+from sagaproof._sandbox.leftover_threads import ThreadsOfRun
 from sagaproof._sandbox.virtual_loop import run_async
 from sagaproof._sandbox.virtual_time import MONOTONIC_START, VirtualTime
 from sagaproof._world.clock import START, Clock
@@ -135,6 +136,36 @@ def test_time_waits_for_idle_workers_to_exit(virtual, clock):
 
 
 @pytest.mark.usefixtures("endless_grace")
+def test_an_anyio_worker_from_an_earlier_loop_works_in_the_time_of_its_job(virtual, clock):
+    now = partial(anyio.run, anyio.to_thread.run_sync, lambda: time.time())  # noqa: PLW0108
+    assert now() != START
+    virtual.prepare(clock)
+    assert now() == START
+    virtual.begin(clock, ignore)
+    assert now() == START
+    virtual.pause()
+    assert now() != START
+
+
+def test_abandoned_work_is_reported_although_its_anyio_worker_is_older_than_the_run():
+    release = threading.Event()
+
+    async def abandon():
+        with anyio.move_on_after(0.05):
+            await anyio.to_thread.run_sync(release.wait, abandon_on_cancel=True)
+
+    threads = ThreadsOfRun()
+    threads.begin()
+    anyio.run(anyio.to_thread.run_sync, ignore, 0)
+    assert threads.end() == ()
+    threads.begin()
+    try:
+        anyio.run(abandon)
+        assert [thread.name for thread in threads.end()] == ["AnyIO worker thread"]
+    finally:
+        release.set()
+
+
 def test_a_portal_is_in_the_run_only_once_adopted(virtual: VirtualTime, clock: Clock) -> None:
     with anyio.from_thread.start_blocking_portal() as portal:
         portal.call(anyio.to_thread.run_sync, ignore, 0)

@@ -24,6 +24,7 @@ from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner
+from sagaproof._sandbox.leftover_threads import ThreadsOfRun
 from sagaproof._world.operation import operation
 from sagaproof._world.system import System
 from sagaproof._world.table import Table
@@ -134,6 +135,17 @@ def test_a_new_process_draws_other_numbers_and_the_same_in_each_run(run: Run, *,
     drawn = [event.record for event in one.of(StoreWrite)]
     assert len(set(drawn)) == len(drawn) == 3
     assert one.events == other.events
+
+
+def test_an_idle_worker_of_anyio_does_not_prevent_a_fork(run):
+    async def buy(world):
+        await anyio.to_thread.run_sync(lambda: world.direct.shop.buy(item="tea"))
+
+    threads = ThreadsOfRun()
+    threads.begin()
+    anyio.run(anyio.to_thread.run_sync, time.time)
+    assert threads.end() == ()  # the worker is idle now, or gone before anyio 4.17
+    assert effects(run(buy, lambda _: None, "shop.buy.1=crash-after")) == ["buy"]
 
 
 # How it dies ------------------------------------------------------------------------------------------------
