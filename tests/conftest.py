@@ -58,13 +58,7 @@ def pytest_runtest_protocol(
     return result
 
 
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
-    if not item.path.is_relative_to(messages.TESTS):  # test_skips.py copies this file to other folders
-        return (yield)
-    path, test = messages.snapshot_of(item.path), item.nodeid.partition("::")[2]
-    with messages.compared_with_snapshot(path, test, item.funcargs.get("tmp_path")):
-        return (yield)
+pytest_runtest_call = messages.pytest_runtest_call
 
 
 @pytest.fixture

@@ -1,6 +1,6 @@
 """Assertions on messages: the test lists the values that a message must name, and a snapshot has its wording.
 
-When a test has passed, conftest.py compares its messages with its entry in snapshots/messages/, which has one
+When a test has passed, a hook compares its messages with its entry in snapshots/messages/, which has one
 file for each test module. SAGAPROOF_SNAPSHOTS=write updates the entries, but still checks the values.
 """
 
@@ -58,6 +58,15 @@ def _names(text, value):
     """Return whether `text` contains `value`. Part of a longer number does not count."""
     outside_a_number = r"(?!(?<=\d)\d)"
     return re.search(outside_a_number + re.escape(str(value)) + outside_a_number, text) is not None
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item):
+    if not item.path.is_relative_to(TESTS):  # test_skips.py copies conftest.py to other folders
+        return (yield)
+    path, test = snapshot_of(item.path), item.nodeid.partition("::")[2]
+    with compared_with_snapshot(path, test, item.funcargs.get("tmp_path")):
+        return (yield)
 
 
 def snapshot_of(module):

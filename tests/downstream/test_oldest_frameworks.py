@@ -21,7 +21,12 @@ TESTS = (
     "tests/saga/frameworks/test_control_flow.py",
     "tests/saga/frameworks/test_recurring_ids.py",
 )
-HELPERS = ("tests/frameworks/releases.py", "tests/saga/frameworks/conftest.py")
+HELPERS = (
+    "tests/frameworks/releases.py",
+    "tests/saga/frameworks/conftest.py",
+    "tests/messages.py",
+    "tests/snapshot.py",
+)
 
 
 class Release(NamedTuple):
@@ -73,6 +78,8 @@ def test_wrapper_and_adapter_work_with_the_oldest_release(name, release, theirs,
     for path in TESTS + HELPERS:
         (folder / path).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(REPO / path, folder / path)
+    shutil.copytree(REPO / "tests/snapshots/messages", folder / "tests/snapshots/messages")
+    (folder / "tests/conftest.py").write_text("from tests.messages import pytest_runtest_call\n")
     (folder / "pytest.ini").write_text("[pytest]\npythonpath = .\nmarkers = integration\ntimeout = 300\n")
 
     done = replace(repo, folder=folder).run(
