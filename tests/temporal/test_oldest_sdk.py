@@ -21,6 +21,7 @@ def test_oldest_sdk(tmp_path):
 
     newer = "tests/temporal/test_agreement.py::test_same_attempts_and_outcomes[update with start]"
     options = ["-q", "--tb=short", "-m", "not soak", "--confcutdir", HERE, "--deselect", newer]
+    options += ["-p", "tests.messages"]
     done = subprocess.run(
         [python, "-m", "pytest", *options, HERE], cwd=REPO, capture_output=True, text=True, check=False
     )

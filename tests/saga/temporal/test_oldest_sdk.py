@@ -24,8 +24,9 @@ def test_oldest_sdk(tmp_path):
     subprocess.run(["uv", "pip", "install", "-q", "--python", python, *packages], check=True)
 
     tests = [HERE / f"test_{name}.py" for name in ("on_server", "usage", "guide")]
+    options = ["-q", "--tb=short", "-m", "", "--confcutdir", HERE, "-p", "tests.messages"]
     done = subprocess.run(
-        [python, "-m", "pytest", "-q", "--tb=short", "-m", "", "--confcutdir", HERE, *tests],
+        [python, "-m", "pytest", *options, *tests],
         cwd=REPO,
         env={**os.environ, "PYTHONPATH": str(REPO / "harness")},
         capture_output=True,
