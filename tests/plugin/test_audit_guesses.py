@@ -38,6 +38,16 @@ def test_a_failed_response_that_a_mock_parses_is_not_judged(example, argument, s
         ran.says("[ignored-failure]")
 
 
+def test_warnings_are_counted_without_verbose_output(example):
+    body = """
+        def run():
+            requests.post(f"{URL}/orders").raise_for_status()
+    """
+    project = with_responses(example, body)
+    project.run(*AUDIT).came_to(0, passed=1).prints_line("1 warning", "-v")
+    project.run("--saga-audit", "-v").prints_line("warning:", "timeout")
+
+
 def test_a_job_that_marks_an_item_as_failed_and_goes_on_has_handled_it(example):
     body = """
         def mark(item, status):

@@ -150,9 +150,13 @@ def test_an_anyio_worker_from_an_earlier_loop_works_in_the_time_of_its_job(virtu
 def test_abandoned_work_is_reported_although_its_anyio_worker_is_older_than_the_run():
     release = threading.Event()
 
+    def cancel_and_wait(scope):
+        anyio.from_thread.run_sync(scope.cancel)
+        release.wait()
+
     async def abandon():
-        with anyio.move_on_after(0.05):
-            await anyio.to_thread.run_sync(release.wait, abandon_on_cancel=True)
+        with anyio.CancelScope() as scope:
+            await anyio.to_thread.run_sync(cancel_and_wait, scope, abandon_on_cancel=True)
 
     threads = ThreadsOfRun()
     threads.begin()
@@ -166,6 +170,7 @@ def test_abandoned_work_is_reported_although_its_anyio_worker_is_older_than_the_
         release.set()
 
 
+@pytest.mark.usefixtures("endless_grace")
 def test_a_portal_is_in_the_run_only_once_adopted(virtual: VirtualTime, clock: Clock) -> None:
     with anyio.from_thread.start_blocking_portal() as portal:
         portal.call(anyio.to_thread.run_sync, ignore, 0)
