@@ -5,6 +5,8 @@ import textwrap
 import pytest
 from tests.plugin.audited import AUDIT, printed_command, with_responses
 
+from sagaproof._audit.summary import _condensed_messages
+
 # What the code accepts ----------------------------------------------------------------------------------
 
 
@@ -38,14 +40,19 @@ def test_a_failed_response_that_a_mock_parses_is_not_judged(example, argument, s
         ran.says("[ignored-failure]")
 
 
-def test_warnings_are_counted_without_verbose_output(example):
+def test_a_warning_is_shown_without_verbose_output(example):
     body = """
         def run():
             requests.post(f"{URL}/orders").raise_for_status()
     """
-    project = with_responses(example, body)
-    project.run(*AUDIT).came_to(0, passed=1).prints_line("1 warning", "-v")
-    project.run("--saga-audit", "-v").prints_line("warning:", "timeout")
+    with_responses(example, body).run(*AUDIT).came_to(0, passed=1).prints_line("warning:", "timeout")
+
+
+def test_the_three_most_common_warnings_are_shown_and_the_others_counted():
+    tests = [{"gaps": [], "accepted": [], "warnings": list(texts)} for texts in ("abcde", "de", "e")]
+    *shown, rest = _condensed_messages(tests)
+    assert shown == ["warning: e", "warning: d", "warning: a"]
+    assert rest.startswith("2 ")
 
 
 def test_a_job_that_marks_an_item_as_failed_and_goes_on_has_handled_it(example):

@@ -28,7 +28,7 @@ class TestResult(TypedDict):
 
     `problems` are JSON texts. `whole` is the report as JSON, if that is needed at the end. `trace` is that of
     a replay without problems. `accepted` describes the failures that the code seems to accept on purpose.
-    `messages` are printed with -v. Without it, the `gaps` are named and the `warnings` are counted.
+    `messages` are printed with -v. Without it, the `gaps` and `warnings` of all tests are condensed.
     """
 
     nodeid: str

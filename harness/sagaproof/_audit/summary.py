@@ -15,6 +15,7 @@ from sagaproof._report.text.card import details_hint, place_of, problem_card
 
 _REASON_MAX: Final = 200
 _ALSO_MAX: Final = 3
+_WARNINGS_MAX: Final = 3
 _ADVICE: Final[dict[str, str]] = {
     Obstacle.OUTSIDE_SAGA: "; add a test for each (-v lists them)",
     Obstacle.TIME: "; raise it with --saga-seconds, or select fewer tests",
@@ -130,9 +131,11 @@ def _condensed_messages(tests: list[TestResult]) -> Iterator[str]:
     if accepted:
         operations = plural(len(accepted), "operation")
         yield f"warning: the code seems to accept failures of {operations} on purpose; see -v"
-    warnings = {text for test in tests for text in test["warnings"]}
-    if warnings:
-        yield f"{plural(len(warnings), 'warning')} with -v"
+    warnings = Counter(text for test in tests for text in test["warnings"])
+    for text, _ in warnings.most_common(_WARNINGS_MAX):
+        yield f"warning: {text}"
+    if len(warnings) > _WARNINGS_MAX:
+        yield f"{plural(len(warnings) - _WARNINGS_MAX, 'more warning')} with -v"
 
 
 def _totals(results: Results, problems: list[ProblemPart]) -> Iterator[str]:
