@@ -14,6 +14,7 @@ from typing import Final
 
 from sagaproof._sandbox.asyncio_compat import thread_of
 from sagaproof._sandbox.call_sites import frames_of, stacks
+from sagaproof._sandbox.patching import require
 
 _threads: Final[list[int]] = []
 
@@ -95,8 +96,10 @@ def loop_thread_of(thread: threading.Thread) -> int | None:
         return None
     if not is_shared_worker(thread):
         return thread_of(getattr(thread, "loop", None))
+    # A shared worker has no loop of its own. Only the frame of its current job names one.
+    run_job = require(type(thread), "_run_job").__code__
     for frame in frames_of(stacks().get(thread.ident or 0)):
-        if frame.f_code.co_qualname == "WorkerThread._run_job":
+        if frame.f_code is run_job:
             return thread_of(frame.f_locals.get("loop"))
     return None
 

@@ -17,11 +17,13 @@ import pytest
 from tests.messages import raises_message
 
 from sagaproof._sandbox import loop_waiter, real_time
+from sagaproof._sandbox.idle_threads import loop_thread_of
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._sandbox.leftover_threads import ThreadsOfRun
 from sagaproof._sandbox.virtual_loop import run_async
 from sagaproof._sandbox.virtual_time import MONOTONIC_START, VirtualTime
 from sagaproof._world.clock import START, Clock
+from sagaproof.errors import InternalError
 
 HOUR = 3600
 
@@ -145,6 +147,27 @@ def test_an_anyio_worker_from_an_earlier_loop_works_in_the_time_of_its_job(virtu
     assert now() == START
     virtual.pause()
     assert now() != START
+
+
+def test_an_anyio_worker_of_an_unknown_design_is_an_error():
+    class WorkerThread(threading.Thread):
+        __module__ = "anyio._backends._asyncio"
+
+    with pytest.raises(InternalError, match="_run_job"):
+        loop_thread_of(WorkerThread())
+
+
+def test_a_reused_anyio_worker_that_sleeps_lets_other_threads_run(virtual, clock, monkeypatch):
+    anyio.run(anyio.to_thread.run_sync, ignore, 0)
+    sleepers = []
+    monkeypatch.setattr(real_time, "sleep", lambda _: sleepers.append(threading.get_ident()))
+
+    def sleep():
+        time.sleep(HOUR)
+        return threading.get_ident()
+
+    virtual.begin(clock, ignore)
+    assert anyio.run(anyio.to_thread.run_sync, sleep) in sleepers
 
 
 def test_abandoned_work_is_reported_although_its_anyio_worker_is_older_than_the_run():
