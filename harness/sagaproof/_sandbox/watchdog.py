@@ -8,6 +8,7 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from threading import get_ident
+from time import process_time
 from types import CodeType, FrameType
 from typing import Any, Final, NamedTuple, Self
 
@@ -121,17 +122,21 @@ class WaitSampler:
 
     def sample(self, run: int, thread: int, frame: FrameType, until: FrameType | None, at: float) -> CpuTimes:
         """Sample a live thread, up to the frame `until`. Return its CPU statistics."""
-        # The id, not the frame itself: to hold it would keep the user's objects alive.
         share = cpu_times(thread)
         # Waiting for a worker thread or a loopback server that is at work is no idle wait.
         others = (cpu_times(one.ident) for one in threading.enumerate() if one.ident and one.ident != thread)
-        sample = _Sample(run, id(frame), frame.f_lasti, at, sum(share) + sum(map(sum, others)))
+        waited_for_cpu = share.waited_for + sum(other.waited_for for other in others)
+        # The time of the process includes the threads of C libraries, such as those of a password hash.
+        used = process_time() + waited_for_cpu
+        # The id, not the frame itself: to hold it would keep the user's objects alive.
+        sample = _Sample(run, id(frame), frame.f_lasti, at, used)
         last, self._last = self._last, sample
         is_asleep = sample[:3] == last[:3] and 0 <= sample.used - last.used < _ASLEEP * (sample.at - last.at)
         if is_asleep and thread not in parked and not _is_own_wait(frame, until):
             instruction = (frame.f_code, frame.f_lasti)
             if instruction in self._suspected:
-                self.found.setdefault(RealWait(site_of_frame(frame, until), _called_by_user(frame, until)))
+                # The user's line is beyond `until` if a test calls a library directly, as with a test client.
+                self.found.setdefault(RealWait(site_of_frame(frame), _called_by_user(frame)))
             self._suspected.add(instruction)
         return share
 
@@ -146,9 +151,9 @@ def _is_own_wait(frame: FrameType, until: FrameType | None) -> bool:
     return False
 
 
-def _called_by_user(frame: FrameType, until: FrameType | None) -> str:
+def _called_by_user(frame: FrameType) -> str:
     call = ""
-    for inner in frames_of(frame, until):
+    for inner in frames_of(frame):
         if is_of_user(inner):
             return call
         call = inner.f_code.co_qualname

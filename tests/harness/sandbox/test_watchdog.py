@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import _thread
 import asyncio
 import inspect
 import os
@@ -365,6 +366,32 @@ def test_a_real_wait_is_noted_with_its_place(in_main_thread: bool) -> None:
         thread.join()
 
 
+def test_a_library_that_is_called_directly_waits_at_the_line_of_its_caller():
+    with Watchdog() as watchdog:
+        watchdog.begin()
+        threading.Event().wait(0.4)
+        here = line(-1)
+        watchdog.end()
+    assert [tuple(wait) for wait in watchdog.real_waits] == [(here, "Event.wait")]
+
+
+def test_work_in_threads_that_threading_does_not_know_is_no_wait(monkeypatch):
+    monkeypatch.setattr(watchdog_module, "cpu_times", lambda _: CpuTimes())
+    done = threading.Semaphore(0)
+
+    def work():
+        while time.thread_time() < 0.03:
+            pass
+        done.release()
+
+    sampler = WaitSampler()
+    for at in (0.0, 0.05, 0.1, 0.15):
+        _thread.start_new_thread(work, ())
+        done.acquire()
+        sampler.sample(1, threading.get_ident(), inspect.currentframe(), None, at)
+    assert not sampler.found
+
+
 def test_a_real_wait_for_an_executor_is_noted_with_who_awaits_it() -> None:
     async def main() -> None:
         await asyncio.to_thread(take, 0.4)
@@ -406,6 +433,7 @@ def test_a_thread_that_others_keep_from_the_processor_does_not_wait(
     told = iter(["1000 0 1", f"1000 {queued_ns} 2", f"1000 {2 * queued_ns} 3"])
     own = str(threading.get_native_id())  # threads that earlier tests left are sampled too
     monkeypatch.setattr(Path, "read_bytes", lambda at: next(told).encode() if own in at.parts else b"0 0 0")
+    monkeypatch.setattr(watchdog_module, "process_time", lambda: 0.0)
     sampler = WaitSampler()
 
     def saga() -> None:
