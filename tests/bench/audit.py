@@ -183,7 +183,7 @@ def _row(name, suite):
 
 
 if __name__ == "__main__":
-    results = measured(SHAPES, rounds=3)
+    results = measured(SHAPES, rounds=9)
     RESULTS.write_text(json.dumps(results, indent=1) + "\n", encoding="utf-8")
     PAGE.write_text(filled(PAGE.read_text(encoding="utf-8"), results), encoding="utf-8")
     stamp(PAGE, "audit")

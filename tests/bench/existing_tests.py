@@ -46,6 +46,7 @@ def samples(selection, module=TESTS, options=(), **settings):
             "-q",
             "-p",
             "no:cacheprovider",
+            "--noconftest",  # our own hooks would add to both sides, and lower the ratio
             "--tb=line",
             "-k",
             selection,

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.bench.peers import first, services
+from tests.bench.peers import first, phases, services
 from tests.bench.peers.compare import REPO, SCRIPTS, measured, requirements
 from tests.bench.peers.page import filled
 from tests.bench.peers.toy import BUGS, Saga, drive
@@ -132,6 +132,13 @@ def test_a_seed_that_misses_counts_as_slow_and_the_ratio_uses_the_lowest_level()
     assert first.table(found, "cpu").splitlines()[2:] == [
         "| `swallows` | standard | 8.0 (7) | 100.0 (7) | 4.0 (7) | 2.00 |"
     ]
+
+
+def test_every_phase_of_the_first_problem_is_timed():
+    command = [sys.executable, "-m", phases.__name__, "new-key-each-try", "basic"]
+    done = subprocess.run(command, cwd=REPO, check=True, capture_output=True, text=True)
+
+    assert json.loads(done.stdout).keys() >= {label for label, _, _ in phases.PHASES}
 
 
 def test_sagaproof_stops_at_its_first_problem():

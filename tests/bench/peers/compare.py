@@ -102,7 +102,12 @@ def _first_problems(verdicts: Mapping[str, Any], venvs: Path, seeds: Sequence[in
 
     bugs = first.measured(verdicts, search, seeds)
     command = (sys.executable, "-m", "tests.bench.peers.phases", "new-key-each-try", "basic")
-    profiles = [json.loads(_run(command).stdout) for _ in seeds]
+    profiles = []
+    for _ in seeds:
+        done = _run(command)
+        if done.returncode:
+            sys.exit(f"the phases cannot be timed: {_last_error(done.stderr)}")
+        profiles.append(json.loads(done.stdout))
     return {"bugs": bugs, "phases": {name: median(one[name] for one in profiles) for name in profiles[0]}}
 
 

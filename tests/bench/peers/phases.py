@@ -19,7 +19,7 @@ from sagaproof._search.settings import Settings
 PHASES = (
     ("Finding the fakes among the installed packages", with_sagaproof, "systems"),
     ("Installing the sandbox and the interceptors", Runner, "__enter__"),
-    ("Two fault-free runs, with first-use costs", Explorer, "_open"),
+    ("Two fault-free runs, with first-use costs", Explorer, "_start_script"),
     ("Runs with faults, and their checks", Explorer, "_run"),
     ("Replaying and reporting the finding", Conclusion, "conclude"),
 )
