@@ -12,7 +12,7 @@ from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.explorer import explore
 
 
-@pytest.mark.parametrize("name", ["M01", "M13", "M17", "M50", "M61", "M62", "damaged-journal", "lost-update"])
+@pytest.mark.parametrize("name", BUGS)
 def test_a_short_card_fits_and_still_has_its_id_and_its_plan(name):
     bug = BUGS[name]
     campaign = explore(subject_of_scenario(bug.scenario), replace(settings_of(bug), fail_fast=True))

@@ -70,7 +70,12 @@ def short_trace_lines(finding: FindingPart, *, width: int, room: int) -> list[st
     for position in _by_relevance(steps):
         if len(_lines(_blocks(steps, shown | {position}), labels, width)) <= room:
             shown.add(position)
-    return _lines(_blocks(steps, shown), labels, width)
+    lines = _lines(_blocks(steps, shown), labels, width)
+    if len(lines) <= room:
+        return lines
+    # Only the faults are left. One count at the end is shorter than one in each place where rows are omitted.
+    faults = [steps[position] for position in sorted(shown)]
+    return _lines([Block(0, faults), Block(len(steps) - len(faults), ())], labels, width)
 
 
 def _by_relevance(steps: Sequence[Step]) -> list[int]:
