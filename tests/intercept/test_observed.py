@@ -702,7 +702,7 @@ def test_a_declaration_that_matches_nothing_is_noted():
             order(send, fixed=True)
 
     shop = observed(URL, writes=[*WRITES, write("POST /coupons")])
-    assert_any_message(explored(test, saga=order, systems=[shop], faults=0).notes, "POST /coupons")
+    assert_any_message(explored(test, saga=order, systems=[shop], faults=0).notes, "shop.post_coupons")
 
 
 @pytest.mark.parametrize("client", ["httpx", "httpx-async", "requests", "aiohttp"])

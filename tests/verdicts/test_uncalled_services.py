@@ -7,6 +7,11 @@ from tests.campaigns import explored
 from tests.messages import assert_any_message
 
 from sagaproof import explore, observed, write
+from sagaproof._report.build.scenario import build
+from sagaproof._report.merge.reports import merge
+from sagaproof._report.merge.sources import Source
+from sagaproof._report.text.messages import gap_names, notice_messages
+from sagaproof._search.expected_findings import Outcome
 
 GAP = ["services never called"]
 
@@ -84,3 +89,48 @@ def test_advice_fits_the_kind_of_service(service, named):
     campaign = explored(explore(systems=[STOCK, service], level="basic")(lambda: Stock().take()))
     assert campaign.unchecked == GAP
     assert_any_message(campaign.notes, named)
+
+
+class Carrier:
+    def fly(self):
+        pass
+
+    def drive(self):
+        pass
+
+    def sail(self):
+        pass
+
+
+def ship():
+    try:
+        Carrier().fly()
+    except Exception:  # noqa: BLE001
+        Carrier().drive()
+
+
+def report_of_shipping(**options):
+    carrier = observed(Carrier, writes=[write("fly"), write("drive"), write("sail")])
+    test = explore(systems=[carrier], level="basic", **options)(ship)
+    return build([Outcome(explored(test))])
+
+
+def uncalled_writes(report):
+    return [notice.subject for notice in report.scenarios[0].notices if notice.kind == "unused"]
+
+
+@pytest.mark.parametrize("options", [{}, {"workers": 2}], ids=str)
+def test_a_write_that_no_run_calls_is_a_gap_but_a_fallback_is_not(options):
+    report = report_of_shipping(**options)
+    [message] = [each for each in notice_messages(report.scenarios[0], verbose=False) if "sail" in each.text]
+    assert "drive" not in message.text
+    assert message.kind == "gap"
+    assert uncalled_writes(report) == ["carrier.sail"]
+    assert gap_names(report.scenarios[0]) == ["writes never called"]
+
+
+def test_a_merge_keeps_only_the_writes_that_no_shard_called():
+    shards = [report_of_shipping(shard=f"{number}/8", faults=1) for number in range(1, 9)]
+    assert ["carrier.drive, carrier.sail"] in map(uncalled_writes, shards)
+    merged = merge([Source(f"{number}.json", shard) for number, shard in enumerate(shards)])
+    assert uncalled_writes(merged) == ["carrier.sail"]

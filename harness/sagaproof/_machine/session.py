@@ -158,7 +158,8 @@ class Session:
             # The model used an id that exists only through a fault, such as that of a duplicate. The script
             # has no fault-free run, so the example can be neither judged nor replayed.
             self.trials.runner.note(
-                "some examples were not judged, because the model used an id that only a fault produces"
+                "some examples were not judged, because the model used an id that only a fault produces",
+                "examples not judged",
             )
             return
         if not self._is_shrinking and can_be_judged(trial.history):

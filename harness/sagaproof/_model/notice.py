@@ -12,7 +12,7 @@ from sagaproof._model.plan import Plan
 from sagaproof.errors import SagaproofError
 
 GapKind: TypeAlias = Literal[
-    "check", "sometimes", "undo", "uncompensated", "uncalled", "when", "idle", "expected"
+    "check", "sometimes", "undo", "uncompensated", "uncalled", "unused", "when", "idle", "expected"
 ]
 """Something that no run reached. Another shard may reach it, so only the whole campaign can decide."""
 
@@ -32,8 +32,8 @@ class Notice(NamedTuple):
     - "note": the service whose exceptions are a guess, if that is what it says;
     - "skipped": the reason why plans did not run;
     - "error": the slug of the exception, if it was one of ours;
-    - a gap: what was not reached, such as the slug of a check. "uncompensated" and "uncalled" list several
-      names, separated by commas.
+    - a gap: what was not reached, such as the slug of a check. "uncompensated", "uncalled" (tools) and
+      "unused" (declared writes) list several names, separated by commas.
 
     `run` is the script and the plan that caused an error.
     """

@@ -42,7 +42,7 @@ def machine_lines(machines: Sequence[MachineSummary], *, verbose: bool) -> list[
 
 
 def _lines(result: Mapping[str, Any], campaign: CampaignSummary, *, verbose: bool) -> Iterator[str]:
-    count, status, gaps = campaign["problems"], campaign["status"], result["unchecked"]
+    count, status, gaps = campaign["problems"], campaign["status"], campaign["gaps"]
     found = plural(count, "known problem" if status == "known" else "problem") if count else "no problems"
     if count:
         found += f" at level {result['level']}"

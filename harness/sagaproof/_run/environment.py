@@ -325,9 +325,6 @@ class Environment:
         notes = [f"a client without a timeout would wait forever at {site}" for site in dispatcher.would_hang]
         notes += [f"no operation handles {request}" for request in dispatcher.unrouted]
         notes += [f"waits in real time: {wait}" for wait in self._watchdog.real_waits]
-        for system in dispatcher.observed:
-            if system.called and (uncalled := ", ".join(map(str, system.uncalled()))):
-                notes.append(f"declared for {system.name} but never called: {uncalled}")
         notices = sorted(self._all_notes(), key=lambda notice: notice.kind != "unchecked")
         notices += map(note, notes)
         shown = notices[:_NOTES_MAX]

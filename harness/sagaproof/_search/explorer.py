@@ -313,7 +313,7 @@ class Explorer:
                 continue
             text = describe_idle(script, has_read=has_read, has_mocks=self._runner.has_observed_services)
             if has_read and tested:
-                self._collector.note(text)
+                self._runner.note(text, "read-only scripts")
             else:
                 self._collector.incomplete(text)
 

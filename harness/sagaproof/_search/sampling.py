@@ -117,7 +117,7 @@ class Sampler:
                 store.add(self._fault_free_result(history.twin))
                 histories[name, EMPTY] = history.twin
         Conclusion(self._worker, self.evaluator, self._collector, stores).conclude_sample(histories)
-        self._collector.add(*self._worker.runner.unchecked())
+        self._collector.add(*self._worker.runner.notices())
         self._collector.set_measurements(time.perf_counter() - self._began, None)
         return self._collector.campaign
 

@@ -1,8 +1,8 @@
-"""Name a gap for each declared service that no run has called, because nothing about it was tested."""
+"""Report the declared services and writes that no run has called as gaps."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 from sagaproof._model.notice import Notice
@@ -15,15 +15,18 @@ _GAP: Final = "services never called"
 
 
 def uncalled_services(
-    systems: Iterable[System], called: Iterable[str], *, is_whole: bool
+    systems: Iterable[System], called: Collection[str], *, is_whole: bool
 ) -> Iterator[Notice]:
     """Yield the gaps, given the operations that were `called`.
 
     A service that only takes alerts needs a fault to be called, so it counts only if the search `is_whole`.
     """
     reached = {operation.partition(".")[0] for operation in called}
+    unused: list[str] = []
     for system in systems:
         if system.name in reached:
+            if isinstance(system, ObservedSystem):
+                unused += [name for name in system.declared_writes() if name not in called]
             continue
         dialect = dialect_of(system)
         if isinstance(dialect, VendorDialect) and dialect.is_expected:
@@ -35,6 +38,14 @@ def uncalled_services(
         elif isinstance(system, ObservedSystem) and (is_whole or not _only_takes_alerts(system.spec)):
             text = f"no call reached {system.name}, so it got no faults. {_what_to_check(system.spec)}"
             yield Notice("unchecked", _GAP, text)
+    if unused:
+        yield unused_writes(unused)
+
+
+def unused_writes(names: Iterable[str]) -> Notice:
+    """Return the gap for declared writes that no run called, although their service was called."""
+    listed = ", ".join(names)
+    return Notice("unused", listed, f"no run called these declared writes: {listed}")
 
 
 def _only_takes_alerts(spec: ObservedService) -> bool:

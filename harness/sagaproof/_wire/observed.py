@@ -14,7 +14,7 @@ from sagaproof._model.field_paths import read_path
 from sagaproof._model.masking import mask
 from sagaproof._model.operation import Operation
 from sagaproof._wire.aws_batches import ACCEPTED_HEADER
-from sagaproof._wire.declarations import ACTIVITY_KEY, Address, ObservedService, Route, Write
+from sagaproof._wire.declarations import ACTIVITY_KEY, Address, ObservedService, Write
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.endpoints import (
     READ,
@@ -90,7 +90,6 @@ class ObservedSystem(System):
         """The notices that only restate a declaration."""
         self.assumptions: dict[str, None] = {}
         """The notes that say which exceptions its client is assumed to raise."""
-        self.called: set[str] = set()
         self.awaited_methods: set[str] = set()
         """The plain methods of an object that have returned an awaitable."""
         self.is_fault_free = True
@@ -157,12 +156,12 @@ class ObservedSystem(System):
         """Whether one of the writes that an undo compensates had this reference in the current run."""
         return any(write in undo.undoes for write in self._references.get(ref, ()))
 
-    def uncalled(self) -> list[Route]:
-        """Return the declared writes that no run has called."""
+    def declared_writes(self) -> list[str]:
+        """Return the full names of the declared writes, except alerts."""
         return [
-            one.route
-            for name, one in self._endpoints.items()
-            if one.write is not None and not one.write.alert and name not in self.called
+            endpoint.operation.full
+            for endpoint in self._endpoints.values()
+            if endpoint.write is not None and not endpoint.write.alert
         ]
 
     def _match(self, method: str, path: str) -> tuple[Endpoint, dict[str, str]] | None:
@@ -179,12 +178,10 @@ class ObservedSystem(System):
         matched = self._match(request.target.method, path)
         fields, credentials = request.fields(), request.query_credentials()
         if matched is None:
-            self.called.add(READ)
             args = self.normalizer.arguments(f"{self.name}.{READ}", {"path": path, **fields}, forward=True)
             return Delivery(READ, args, request=_Forwarded(request, fields), credentials=credentials)
         endpoint, parameters = matched
         operation = endpoint.operation
-        self.called.add(operation.name)
         fields = {**fields, **parameters}
         unkeyed = {name: value for name, value in fields.items() if name != endpoint.key}
         if request.is_multipart:

@@ -27,7 +27,7 @@ def steps_by_weight(session):
 
 
 def notes_on_hypothesis(session):
-    return [notice for notice in session.trials.runner.notices() if "Hypothesis" in notice.text]
+    return [notice for notice in session.trials.campaign.notices if "Hypothesis" in notice.text]
 
 
 def test_the_installed_hypothesis_needs_no_fallback():

@@ -8,13 +8,14 @@ from sagaproof._plugin.machines import machine_lines
 @pytest.mark.parametrize(("failed", "shown"), [(False, 5), (True, 0)])
 def test_the_other_warnings_are_counted(failed, shown):
     warnings = [f"warning {number}" for number in range(8)]
-    result = {"name": "Agent", "examples": 1, "runs": 2, "unchecked": [], "promoted": None, "write_tools": {}}
+    result = {"name": "Agent", "examples": 1, "runs": 2, "promoted": None, "write_tools": {}}
     campaign = {
         "problems": 0,
         "status": "clean",
         "failed": failed,
         "messages": {"warning": warnings},
         "level": "",
+        "gaps": [],
     }
     _, *lines, count = machine_lines([{"result": result, "campaign": campaign}], verbose=False)
     assert [line.strip() for line in lines] == warnings[:shown]

@@ -51,9 +51,10 @@ def test_giving_up_before_the_first_write_is_not_a_gap():
     assert campaign.notes == []
 
 
-def test_a_script_that_only_reads_is_a_note_beside_one_that_writes():
+def test_a_script_that_only_reads_is_a_gap_beside_one_that_writes():
     campaign = campaign_of((READ,), (BOOK,))
     assert not campaign.incomplete
+    assert campaign.unchecked == ["read-only scripts"]
     assert_any_message(campaign.notes, "'read'")
 
 

@@ -11,10 +11,11 @@ from sagaproof._report.schema import ScenarioPart, ShardPart, SometimesPart
 from sagaproof._search.campaign import SometimesCount
 from sagaproof._search.coverage import never_called, never_taken_back
 from sagaproof._search.sometimes import never_reached, unreachable
+from sagaproof._search.uncalled_services import unused_writes
 
 _GapKey: TypeAlias = tuple[str, str]
 
-_LISTS: Final = {"uncompensated": never_taken_back, "uncalled": never_called}
+_LISTS: Final = {"uncompensated": never_taken_back, "uncalled": never_called, "unused": unused_writes}
 """The kinds of gap whose subject lists several names, and how to restate one for fewer names."""
 
 

@@ -12,6 +12,7 @@ _GAP_NAMES: Final = {
     "sometimes": "required states",
     "undo": "compensations never run",
     "uncalled": "tools never called",
+    "unused": "writes never called",
     "when": "conditions never met",
 }
 """How a summary line names a gap, by the kind of its notice. An "unchecked" notice brings its own name.
