@@ -16,7 +16,7 @@ from celery.exceptions import Ignore, Reject
 from fastapi import FastAPI
 from fastapi.testclient import TestClient
 from tests.campaigns import error_of, explored, found, problems, text_of
-from tests.messages import assert_message
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof import database, explore
 
@@ -132,7 +132,7 @@ def test_an_early_acknowledgement_loses_the_message(app):
     assert problems(campaign) == {"lost-message"}
     text = text_of(campaign)
     assert "acks_late=True" in text
-    assert "the message is lost" in text
+    assert_any_message([line for line in text.splitlines() if line.startswith("   . ")], "completed")
     assert "@ redelivery" not in text
     assert "@ restart" not in text
 

@@ -126,7 +126,7 @@ def test_a_race_is_a_problem_of_its_own_and_a_refund_is_a_step_of_its_own():
 
     campaign = explored(test)
     assert problems(campaign) == {"race", "duplicate-write"}
-    assert "billing.refund_payment can be applied twice" in text_of(campaign)
+    assert_any_message(text_of(campaign).splitlines(), "billing.refund_payment", "[duplicate-write]")
 
 
 @pytest.mark.parametrize(

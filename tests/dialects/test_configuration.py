@@ -11,7 +11,7 @@ from hypothesis import settings
 from hypothesis.stateful import invariant, run_state_machine_as_test
 from tests.campaigns import error_of, explored, found
 from tests.dialects.support import CARD, billing, hubspot, speaking
-from tests.messages import assert_message, raises_message
+from tests.messages import assert_any_message, assert_message, raises_message
 
 from sagaproof import AgentMachine, explore, observed, operation
 from sagaproof._api.registry import systems
@@ -194,7 +194,11 @@ def test_the_plain_world_takes_the_projects_dialects(pytester):
 
     result.assert_outcomes(passed=1, failed=2)
     result.stdout.no_fnmatch_line("*contact support*")
-    result.stdout.fnmatch_lines(["*the Stripe dialect does not model POST /v1/quotes*"])
+    assert_any_message(
+        sorted({line for line in result.outlines if not line.startswith("FAILED ")}),
+        "Stripe",
+        "POST /v1/quotes",
+    )
 
 
 def test_a_machine_takes_dialects():
@@ -222,7 +226,7 @@ def test_a_machine_takes_dialects():
         report_multiple_bugs=False,
         stateful_step_count=4,
     )
-    with pytest.raises(AssertionError, match=r"billing\.charge is not compensated"):
+    with pytest.raises(AssertionError, match=r"billing\.charge .*\[missing-compensation\]"):
         run_state_machine_as_test(Machine, settings=quick)
 
 

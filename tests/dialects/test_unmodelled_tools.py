@@ -10,6 +10,7 @@ from hypothesis.stateful import invariant, rule
 from tests.campaigns import error_of
 from tests.dialects.support import CARD, billing
 from tests.frameworks.api_agents import chat_loop
+from tests.messages import assert_any_message
 
 from sagaproof import AgentMachine, Script, ToolCall, agents, explore
 from sagaproof.errors import UsageError
@@ -103,8 +104,9 @@ def test_a_rollback_that_is_not_modelled_blames_no_tool():
 
 def test_the_problem_of_another_tool_is_found():
     broken = machine(roll_back=lambda: None, tools={"pay": {}, "card": {"kind": ["none", "plastic"]}})
-    with pytest.raises(AssertionError, match=r"billing\.charge is not compensated"):
+    with pytest.raises(AssertionError) as caught:
         broken.run(QUICK)
+    assert_any_message(str(caught.value).splitlines(), "billing.charge", "[missing-compensation]")
 
 
 def test_a_route_that_the_tool_of_a_model_needs_only_after_a_fault():

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 from tests.docs.explored import campaign_of
+from tests.messages import assert_any_message, assert_message, raises_message
 from tests.snapshot import FOLDER, require_kept
 
 import sagaproof
@@ -86,11 +87,13 @@ def test_the_index_links_each_page(page: Callable[[str], Any], slug: str) -> Non
 
 def test_the_head_of_a_page_is_made_from_the_code() -> None:
     text = explanation_page("desk-failure-survives")
-    assert text.startswith("# desk-failure-survives\n\n**An escalation that fails at first ")
-    assert "- Applies if any run escalates.\n" in text
-    assert "- Reaching it takes up to 3 faults in one run (see" in text
+    assert text.startswith("# desk-failure-survives\n\n**")
+    lines = text.splitlines()
+    assert_message(lines[2])
+    assert_any_message([line for line in lines if line.startswith("- ")], "escalates")
+    assert_any_message(lines, "3 faults", "`faults=`")
     assert '`@explore(skip_checks={"desk-failure-survives": ' in text
-    assert "- Planted bugs that it should detect: " in explanation_page("applied-once")
+    assert_any_message(explanation_page("applied-once").splitlines(), "- ", "M01", varying=r"[A-Z]\d\d.*")
 
 
 def test_pages_are_part_of_the_package() -> None:
@@ -105,5 +108,5 @@ def page_folder() -> Any:
 
 
 def test_an_unknown_slug_gets_the_nearest_one() -> None:
-    with pytest.raises(SagaproofError, match="Did you mean 'applied-once'"):
+    with raises_message(SagaproofError, "'aplied-once'", "'applied-once'"):
         explanation_page("aplied-once")

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 import sqlalchemy  # noqa: F401  # its compiled modules fail if pytester unloads it between two guides
+from tests.messages import assert_any_message
 from tests.snapshot import require_kept
 
 from sagaproof import AfterRestart
@@ -79,14 +80,15 @@ def test_custom_checks(page, walk):
     guide = page("docs/guides/custom-checks.md")
     walk.write(last_version(page("docs/guides/services.md"), "refund.py"))
     walk.take(guide)
-    assert "3 explored tests: 3 clean" in walk.pytest("-q", "--ignore=test_priority.py")
+    output = walk.pytest("-q", "--ignore=test_priority.py")
+    assert_any_message(output.splitlines(), "3 clean", varying=r"\d+(?= runs)")
 
 
 def test_sometimes_property(page, walk):
     guide = page("docs/guides/custom-checks.md")
     test = last_version(guide, "test_priority.py")
     walk.write(test)
-    assert "1 explored test: 1 clean" in walk.pytest("-q")
+    assert_any_message(walk.pytest("-q").splitlines(), "1 clean", varying=r"\d+(?= runs)")
 
     walk.write(test._replace(text=test.text.replace("range(2)", "range(1)")))
     assert " ".join(guide.of("text")[-1].text.split()) in " ".join(walk.pytest("-q").split())
@@ -96,7 +98,7 @@ def test_pyproject(page, walk):
     walk.take(page("docs/reference/options.md"))
     test = "from sagaproof import explore\n\n@explore\ndef test_it(world):\n"
     walk.pytester.makepyfile(test_it=test + "    world.direct.desk.open_case(title='x', package={})")
-    assert " plans with up to 1 fault: " in walk.pytest("-v")
+    assert_any_message(walk.pytest("-v").splitlines(), "test_it.py::test_it  ", "1 fault", varying=r"\d+")
 
 
 @integration

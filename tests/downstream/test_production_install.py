@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from tests.messages import assert_message
 
 from sagaproof._cli.main import app
 
@@ -71,8 +72,8 @@ def test_sagas_run_recover_and_are_operated_without_the_test_dependencies(empty_
     assert "the bank is closed" in run("sagaproof saga show sagas.db one")
     run("sagaproof saga retry sagas.db one --runtime shop:build --by anna")
     run("sagaproof saga resolve sagas.db two --as accept --reason shipped --by anna")
-    assert run("sagaproof saga list sagas.db") == "every saga is settled\n"
+    assert_message(run("sagaproof saga list sagas.db"))
     assert charges() == {"good", "two"}
 
     assert run("sagaproof --help").count("Not available") == len(app.registered_commands)
-    assert "without --no-deps" in run("sagaproof run goodwill --level basic", 3)
+    assert_message(run("sagaproof run goodwill --level basic", 3), "--no-deps", varying=r"(?<=needs )\w+")

@@ -137,7 +137,7 @@ def test_a_model_object_raises(framework):
 def test_running_the_agent_again_is_a_duplicate_with_its_own_fix():
     scenario = explored(with_second_try(made.chat_loop([credit])), CREDIT)
     assert problems(scenario) == ["duplicate-write"]
-    assert "step 1, in a new conversation" in text_of(scenario)
+    assert_any_message("\n".join(problems_text(scenario)).splitlines(), "> agent, step 1, ", "credit")
     assert_any_message([problem.fix for problem in scenario.problems], "model")
 
 
@@ -541,7 +541,10 @@ def test_a_stored_conversation_may_stay_after_a_failure(declared, found):
     call = ToolCall("book", {"room_id": 41})
     scenario = explored(agents.model_api(entry), call, prepare=prepare, systems=systems, families=["commit"])
     assert problems(scenario) == found
-    assert any("db.chat stores" in note for note in scenario.notes) == (not found)
+    notes = [note for note in scenario.notes if "db.chat" in note]
+    assert bool(notes) == (not found)
+    for note in notes:
+        assert_message(note, "journal=", "business=")
 
 
 def test_a_parse_error_that_the_framework_wraps_is_a_usage_error():

@@ -142,7 +142,7 @@ def test_no_content_has_no_body(send: Send) -> None:
 
 @pytest.mark.usefixtures("stage")
 def test_a_response_that_is_not_json_is_an_error_of_the_system(send: Send) -> None:
-    with pytest.raises(UsageError, match="is not JSON serializable"):
+    with raises_message(UsageError, "<object object", "JSON"):
         send("GET", f"{URL}/raw")
 
 

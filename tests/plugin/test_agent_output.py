@@ -87,13 +87,17 @@ def test_a_long_script_shows_only_the_tool_calls_that_matter(example):
 def test_a_call_after_the_end_is_marked(example):
     script = 'Script("late", (ToolCall("think", {}),), give_up_after=1, afterwards=(ToolCall("credit", {}),))'
     card = card_in(output_of(example, SCRIPTED.replace("SCRIPT", script)))
-    assert "> agent gives up\n   = reported 'compensated'\n   > agent, step 2, after the end: credit" in card
+    ending = re.search(r"^   > .*\n   = .*\n   > .*: credit", card, re.MULTILINE)
+    assert ending, card
+    assert_message(ending[0], "'compensated'", "step 2")
 
 
 def test_a_machine_names_a_problem_while_it_still_searches(example):
     during_the_test = output_of(example, MACHINE, "-v").partition("FAILED")[0]
-    assert "found so far: billing.issue_credit" in during_the_test
-    assert "found so far" not in output_of(example, MACHINE)
+    progress = re.search(r"^(.+): billing\.issue_credit", during_the_test, re.MULTILINE)
+    assert progress, during_the_test
+    assert_message(progress[0])
+    assert progress[1] not in output_of(example, MACHINE)
 
 
 def test_an_interrupted_machine_shows_what_it_has_found(example):

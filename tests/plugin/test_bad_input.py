@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from tests.messages import assert_message
 
 HEAD = "from sagaproof import explore\nfrom shop import *\n"
 
@@ -43,7 +44,7 @@ def test_a_campaign_that_was_cut_off_is_incomplete_and_counts_what_is_left(examp
 def test_findings_are_kept_when_the_budget_is_used_up(example: Any) -> None:
     ran = example({"test_it": explored("return two_orders()", runs="60")}).run("-v").came_to(1, failed=1)
 
-    assert " findings in 60 runs (not complete, " in failure(ran)
+    assert_message(failure(ran).partition(",")[0], "60 runs", varying=r"\d+")
     ran.says("compensated-is-clean", " gap: ")
 
 
@@ -116,7 +117,7 @@ def test_an_exception_in_a_check_is_a_harness_error_that_keeps_the_findings(exam
     ran = example({"test_it": text}).run("-v").came_to(1, failed=1)
 
     error = failure(ran)
-    assert error.startswith("harness error: check fragile raised an error under plan '")
+    assert_message(error.partition("'")[0], "harness error: ", "fragile")
     plan = error.split("'")[1]
     ran.says("ZeroDivisionError: ouch", f"  replay  pytest 'test_it.py::test_it' --saga-plan={plan}")
     ran.says("compensated-is-clean").prints_line("covered: all", "1 fault", varying=r"\d+")
@@ -127,7 +128,7 @@ def test_an_exception_in_applies_is_a_harness_error_too(example: Any) -> None:
     text = explored("return two_orders()", faults="1", checks="[Fragile()]").replace(HEAD, HEAD + check)
     ran = example({"test_it": text}).run("-v").came_to(1, failed=1)
 
-    assert "harness error: check fragile raised" in failure(ran)
+    assert_message(failure(ran).partition("'")[0], "harness error: ", "fragile")
     ran.prints_line("fragile", "applies()", "KeyError: 'ouch'").says("compensated-is-clean")
 
 
@@ -136,7 +137,7 @@ def test_a_check_that_returns_a_bool_is_a_harness_error_that_keeps_the_findings(
     text = explored("return two_orders()", faults="1", checks="[Fragile()]").replace(HEAD, HEAD + check)
     ran = example({"test_it": text}).run("-v").came_to(1, failed=1)
 
-    assert failure(ran).startswith("harness error: check fragile raised an error under plan '")
+    assert_message(failure(ran).partition("'")[0], "harness error: ", "fragile")
     ran.says("compensated-is-clean")
     ran.prints_line("TypeError", "True", "HELD", "NOT_REACHED", "violated(...)", varying=r"\d+")
 

@@ -325,4 +325,5 @@ def test_a_method_of_a_unittest_case_fails_with_its_findings(example: Any) -> No
             def test_it(self):
                 return two_orders()
     """
-    example({"test_it": text}).run("-v").came_to(1, failed=1).says(" findings in ", "compensated-is-clean")
+    ran = example({"test_it": text}).run("-v").came_to(1, failed=1)
+    ran.says("compensated-is-clean").prints_line("findings", "runs", varying=r"\d+")

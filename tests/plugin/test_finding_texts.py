@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
-from tests.messages import assert_any_message
+from tests.messages import assert_any_message, assert_message
 
 RESTARTED = """
 from sagaproof import explore
@@ -50,7 +52,9 @@ def report_of(pytester: pytest.Pytester, source: str, option: str) -> str:
 def test_a_call_by_the_last_recovery_is_not_described_as_delayed(pytester: pytest.Pytester) -> None:
     plan = "billing.issue_credit.1=crash-before,billing.issue_credit.1:2@1=422"
     report = report_of(pytester, RESTARTED.replace("RECOVER", "once_more"), f"--saga-plan={plan}")
-    assert "was called after the saga had finished" in report
+    [scenario] = json.loads(report)["scenarios"]
+    [finding] = [one for one in scenario["findings"] if one["check"] == "rest-is-rest"]
+    assert_message(finding["because"], "billing.issue_credit.1")
     assert "was delayed" not in report
 
 

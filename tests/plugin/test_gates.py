@@ -6,6 +6,7 @@ from typing import Any
 from xml.etree import ElementTree as ET
 
 import pytest
+from tests.messages import assert_message
 
 TESTS = """
     from sagaproof import explore
@@ -80,7 +81,7 @@ def test_the_same_gates_can_be_set_for_a_project(example: Any) -> None:
     settings = '[tool.sagaproof]\nrequire = ["undo"]\nfail_under = 10\n'
     made = example({"test_it": TESTS, "pyproject.toml": settings})
 
-    made.run(*RIGHT).came_to(1, passed=1, deselected=1).says("gate not passed: require undo")
+    made.run(*RIGHT).came_to(1, passed=1, deselected=1).prints_line("require undo")
     made.run("--saga-require=forward", *RIGHT).came_to(0, passed=1, deselected=1)
     made.run("--saga-plan=", *RIGHT).came_to(0, passed=1, deselected=1)
 
@@ -129,7 +130,9 @@ def test_the_summary_of_a_step_on_github_is_appended_to(made: Any, monkeypatch: 
 
     made.run(*RIGHT).came_to(0, passed=1, deselected=1)
 
-    assert (made.path / "step.md").read_text(encoding="utf-8").startswith("before\n## sagaproof: no problems")
+    before, heading, *_ = (made.path / "step.md").read_text(encoding="utf-8").splitlines()
+    assert before == "before"
+    assert_message(heading, "## sagaproof: ", varying=r"\d+")
 
 
 @pytest.mark.integration

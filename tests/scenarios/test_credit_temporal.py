@@ -4,6 +4,7 @@ import subprocess
 import sys
 
 import pytest
+from tests.messages import assert_any_message
 from tests.scenarios.expected import campaign_of, require_expected
 
 from sagaproof._api.registry import scenario
@@ -28,6 +29,6 @@ def test_it_passes_standard_with_a_worker_crash_at_each_write():
 
 def test_without_the_extra_it_is_listed_and_says_what_to_install():
     shown = subprocess.check_output([sys.executable, "-c", WITHOUT_THE_EXTRA], text=True)
-    assert "in a Temporal workflow" in shown
+    assert_any_message(shown.splitlines(), '"story"', "Temporal")
     assert "pip install temporalio" in shown
     assert shown.endswith("code 3\n")

@@ -190,7 +190,7 @@ def test_a_rejection_that_is_retried_forever_is_named():
     test = exploring(OneCharge, 0, activities=charging(), systems=bank(key="key"))
     campaign = explored(test, "bank.pay.1=422/all")
     assert problems(campaign) == {"no-end"}
-    assert "retries the activity charge forever" in words_of(campaign)
+    assert_any_message(text_of(campaign).splitlines(), "   = ", "charge", varying=r"\(ToolError.*")
     assert "non_retryable=True" in words_of(campaign)
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.messages import raises_message
+from tests.messages import assert_any_message, raises_message
 
 from sagaproof import explore
 from sagaproof._api.failure import CampaignFailed
@@ -120,8 +120,9 @@ def test_a_fault_without_a_condition_is_put_everywhere() -> None:
 
 
 def test_a_condition_that_matches_no_call_is_reported() -> None:
-    with pytest.raises(CampaignFailed, match=r"when='billing\.\*=503' matched no call"):
+    with pytest.raises(CampaignFailed) as caught:
         _explored(_Seen(), when={"billing.*=503": lambda _call: False})
+    assert_any_message(str(caught.value).splitlines(), "gap: ", "when='billing.*=503'")
 
 
 def test_a_condition_that_breaks_names_the_call_it_broke_on() -> None:

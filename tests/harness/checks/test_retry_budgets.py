@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Any
 
 import pytest
-from tests.messages import assert_message, raises_message
+from tests.messages import assert_any_message, assert_message, raises_message
 
 from sagaproof import Scenario
 from sagaproof import explore as explored
@@ -354,10 +354,9 @@ def test_explore_and_scenarios_take_numbers(systems: Systems) -> None:
     def agent(world: Any) -> str:
         return crediting(3)(world)
 
-    with pytest.raises(
-        CampaignFailed, match=r"gave up on bank\.issue\.1 after 3 attempts, but attempts= declares 4"
-    ):
+    with pytest.raises(CampaignFailed) as caught:
         agent()  # type: ignore[call-arg]  # the world comes by itself
+    assert_any_message(str(caught.value).splitlines(), "bank.issue.1", 3, "attempts=", 4)
     assert SLUG in {finding.check for finding in explore(subject, settings).findings}
 
 

@@ -146,7 +146,7 @@ def test_file_for_a_named_saga_is_skipped(repository: Repository) -> None:
     output = repository.pytest("-rs")
 
     assert "1 skipped" in output
-    assert "complete the skeleton" in output
+    assert_any_message(output.splitlines(), "SKIPPED [1]", "test_saga_refund.py")
     assert "rc=0" in output
 
 

@@ -31,7 +31,7 @@ def test_a_clean_scenario_ends_with_0(register: Register, capsys: pytest.Capture
     register(RIGHT, WRONG)
 
     assert cli.main(["run", "till-right"]) == 0
-    assert "no problems in " in capsys.readouterr().out
+    assert_any_message(capsys.readouterr().out.splitlines(), "till-right - ", varying=r"\d+")
 
 
 def test_json_is_one_object_whatever_the_saga_prints(
@@ -189,7 +189,7 @@ def test_a_broken_registration_of_scenarios_ends_with_3(
     register(*scenarios)
 
     assert cli.main(["run"]) == 3
-    assert "entry point" in capsys.readouterr().err
+    assert_message(capsys.readouterr().err, "till_stories:scenarios")
 
 
 # Gates and other forms of the report ----------------------------------------------------------------------
@@ -257,4 +257,6 @@ def test_the_summary_of_a_step_on_github_is_appended_to(
 
     cli.main(["run"])
 
-    assert (tmp_path / "step.md").read_text(encoding="utf-8").startswith("## sagaproof: no problems")
+    assert_message(
+        (tmp_path / "step.md").read_text(encoding="utf-8").splitlines()[0], "## sagaproof: ", varying=r"\d+"
+    )

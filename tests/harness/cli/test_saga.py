@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import sqlite3
 import sys
 from collections.abc import Iterator
@@ -143,7 +144,7 @@ def test_a_saga_that_cannot_be_read_is_resolved_and_shown_as_settled(
     assert run("show", path, "running") == 0
     out = capsys.readouterr().out
     assert_any_message(out.splitlines(), "settled: handled")
-    assert "anna decided: handled (refunded)" in out
+    assert_any_message(out.splitlines(), "anna", "handled (refunded)")
     assert "   1  started" in out
     assert bank.credits
 
@@ -358,7 +359,7 @@ def test_a_journal_is_read_where_nothing_can_be_written(
         log.write_bytes(b"records that are not in the file itself")
         with somebody_who_only_reads(copy.parent):
             assert run("list", copy) == 3
-        assert "Copy both" in capsys.readouterr().err
+        assert_message(capsys.readouterr().err, copy, log.name, varying=re.escape(name))
     assert bank.credits
 
 
@@ -368,11 +369,7 @@ def test_prune_deletes_only_finished_sagas_of_that_age(path, capsys):
         journal._connection.execute("UPDATE saga SET closed_at = closed_at - 86400")
     for options in (["2d"], ["12h", "--dry-run"], ["12h"]):
         assert run("prune", path, "--older-than", *options) == 0
-    assert capsys.readouterr().out.splitlines() == [
-        "deleted 0 finished sagas",
-        "would delete 1 finished saga",
-        "deleted 1 finished saga",
-    ]
+    assert_message(capsys.readouterr().out, 0, 1)
     assert [run("show", path, saga) for saga in ("done", "running", "failed", "asking")] == [3, 0, 0, 0]
 
 

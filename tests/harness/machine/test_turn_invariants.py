@@ -7,6 +7,7 @@ from typing import ClassVar
 
 import pytest
 from tests.harness.machine.till import Seller, Till
+from tests.messages import assert_any_message
 
 from sagaproof import AgentMachine, Script, ToolCall, World
 from sagaproof.machine import Wait
@@ -33,9 +34,11 @@ def sales(count: int) -> Script:
 
 
 def test_what_is_wrong_between_two_turns_is_found_though_it_is_undone() -> None:
-    with pytest.raises(AssertionError, match=r"at_most was violated: 10 are sold") as caught:
+    with pytest.raises(AssertionError) as caught:
         Selling.replay(sales(2))
-    assert "between two turns, after step 2 of the agent (sell)" in str(caught.value)
+    lines = str(caught.value).splitlines()
+    assert_any_message(lines, "result  ", "at_most", "10 are sold")
+    assert_any_message(lines, "because ", "step 2", "(sell)")
 
 
 def test_what_holds_after_each_turn_is_silent() -> None:

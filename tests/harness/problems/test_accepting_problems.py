@@ -4,7 +4,7 @@ from datetime import date
 from xml.etree import ElementTree as ET
 
 import pytest
-from tests.messages import assert_message, raises_message
+from tests.messages import assert_any_message, assert_message, raises_message
 
 from sagaproof import ToolError, explore
 from sagaproof._api.campaigns import campaign_of_call
@@ -117,7 +117,7 @@ def test_a_diff_leads_with_the_problems_that_spread_or_were_fixed():
         ("duplicate-write", ("billing.charge",))
     ]
     assert [one.id for one in diff.fixed_problems] == ["silent-compensation-failure"]
-    assert next(diff_lines(diff)) == "new problems: 1"
+    assert_message(next(diff_lines(diff)), 1)
     assert diff.exit_code == 1
 
 
@@ -134,4 +134,4 @@ def test_junit_leads_with_a_failure_for_each_problem():
         "critical",
     )
     assert second.get("name") == "problem duplicate-write"
-    assert "Send an idempotency key" in second.find("failure").text
+    assert_any_message(second.find("failure").text.splitlines(), "   fix     ", "billing.issue_credit")

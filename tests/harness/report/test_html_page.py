@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import pytest
 from tests.harness.report.browser.made import known, made
-from tests.messages import assert_any_message
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof import History, ToolError, Verdict, World
 from sagaproof._checks import catalogue
@@ -184,7 +184,8 @@ def test_an_anchor_stands_for_one_thing(report: Report) -> None:
 
 
 def test_an_empty_report_has_a_page() -> None:
-    assert "no scenario" in Page(as_html(Report())).text
+    [callout] = re.findall(r'<p class="callout incomplete">.*</p>', as_html(Report()))
+    assert_message(Page(callout).text)
 
 
 def test_the_same_report_gives_the_same_page(report: Report) -> None:
@@ -261,9 +262,12 @@ def test_plans_that_extend_a_failing_plan_are_not_shown_as_a_gap() -> None:
         row = scenario.tally[2].model_copy(update={"skipped": 8, "after_failure": after_failure})
         return text_of(scenario.model_copy(update={"tally": (row,)}))
 
-    assert "8 skipped because a smaller plan already fails" in with_skipped(8)
+    def totals(text: str) -> str:
+        return text.partition("700 pruned; ")[2].partition(" 184 of 229")[0]
+
+    assert_message(totals(with_skipped(8)), 8)
     assert not re.search(r"; \d+ not tried", with_skipped(8))
-    assert "5 skipped because a smaller plan already fails; 3 not tried" in with_skipped(5)
+    assert_message(totals(with_skipped(5)), 5, 3)
     assert "smaller plan" not in with_skipped(0)
 
 

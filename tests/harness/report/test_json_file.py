@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 
 import pytest
-from tests.messages import raises_message
+from tests.messages import assert_message, raises_message
 
 from sagaproof._report.json_file import as_json, from_json
 from sagaproof._report.schema import Report
@@ -73,9 +74,13 @@ def test_other_text_is_refused_with_its_place(text: str, named: str) -> None:
 
 def test_a_report_is_torn_wherever_it_breaks_off(report: Report) -> None:
     text = as_json(report.model_copy(update={"version": 'a "\\ \x07 name'})).rstrip()
+    messages = set()
     for end in (*range(1, 400), *range(400, len(text), 97), *range(len(text) - 50, len(text))):
-        with pytest.raises(UsageError, match=r"is truncated at line \d+ .* Generate it again"):
+        with pytest.raises(UsageError) as caught:
             from_json(text[:end], where="part a")
+        messages.add(re.sub(r"\d+", "<line>", str(caught.value)))
+    [message] = messages
+    assert_message(message, "<line>", "part a")
 
 
 def test_a_byte_order_mark_is_ignored(report: Report) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from tests.messages import assert_message
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof._report.findings import group_by_run
 from sagaproof._report.schema import FindingPart, Report, Step
@@ -61,7 +61,7 @@ def test_what_lands_late_and_how_it_ended_is_shown(finding: FindingPart) -> None
     late = Step(kind="landed", at=1.0, what="shop.send of step 3 arrives late", happened="fenced")
     timeline = (*finding.timeline, late)
     lines = card(finding.model_copy(update={"timeline": timeline}))
-    assert "   = reported 'compensated'" in lines
+    assert_any_message(lines, "   = ", "'compensated'")
     assert "   ~ shop.send of step 3 arrives late: fenced" in lines
 
 

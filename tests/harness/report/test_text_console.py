@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 from rich.console import Console
-from tests.messages import assert_message
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof._report.build.scenario import build
 from sagaproof._report.html.page import as_html
@@ -100,7 +100,7 @@ def test_errors_gaps_and_unexpected_findings_are_named(report: Report) -> None:
     text = as_text(Report(scenarios=(scenario,), problems=("part 1 is torn",)))
     assert "error: part 1 is torn" in text
     assert "credit-then-mail: gap: check x was never reached" in text
-    assert "credit-then-mail: found but not expected: y [z]" in text
+    assert_any_message(text.splitlines(), "credit-then-mail: ", "y [z]")
     assert "NOT MET" in text
 
 

@@ -77,7 +77,7 @@ def test_known_problems_are_counted_and_not_shown(scenario: Make, finding_of: Ma
     text = as_markdown(Report(scenarios=(scenario(findings=found),)))
 
     assert "| 2 (1 known) |" in text
-    assert "1 problem in 9 runs" in text
+    assert_message(text.splitlines()[0], "1 problem", "9 runs")
     assert "new one" in text
     assert "said it" not in text
 
@@ -101,7 +101,8 @@ def test_a_long_one_is_cut_between_problems_and_says_how_many_are_left(
 
     told = text.count("### Medium")
     assert len(text.encode()) <= BYTES_MAX
-    assert text.endswith(f"... and {399 - told} more problems.\n")
+    assert_message(text.splitlines()[-1], 399 - told, varying=r"\d+")
+    assert text.endswith("\n")
     assert text.count("```") == 2 * told > 50
 
 
@@ -144,7 +145,7 @@ def test_a_summary_that_would_be_too_long_is_left_as_it_was(tmp_path: Path) -> N
     file = tmp_path / "summary.md"
     file.write_bytes(b"x" * 1024 * 1024)
 
-    assert "no space" in append_summary(file, "## one\n")
+    assert_message(append_summary(file, "## one\n"), file, 8)
     assert file.stat().st_size == 1024 * 1024
 
 

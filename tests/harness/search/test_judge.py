@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import Any
 
@@ -162,8 +163,7 @@ def test_the_report_holds_the_two_runs_against_each_other(subject: Callable[...,
     assert (found.twin.plan, found.twin.script) == ("", "opaque")
     assert "'run', 'toy'" in found.snippet, "a replay would not show it"
     page = as_html(Report(scenarios=(part,)))
-    assert "Compared with" in page
-    assert "Nearest passing plan" not in page
+    assert_message("\n".join(re.findall("<h4>(.*?)</h4>", page)))
     (check,) = part.checks
     assert (check.state, check.violated) == ("violated", 1)
 

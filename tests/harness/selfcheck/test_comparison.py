@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 from rich.console import Console
+from tests.messages import assert_any_message
 
 from sagaproof import Scenario, World
 from sagaproof._api.registry import Planted, planted
@@ -274,7 +275,7 @@ def test_broken_trial_is_not_compared() -> None:
 def test_count_below_one_is_a_usage_error(option: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(["selfcheck", "M61", "--no-ablation", "--baseline", option, "0"]) == 3
 
-    assert f"{option} 0 is too small" in capsys.readouterr().err
+    assert_any_message(capsys.readouterr().err.splitlines(), f"{option} 0")
 
 
 # Hypothesis ---------------------------------------------------------------------------------------------

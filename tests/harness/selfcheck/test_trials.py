@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from rich.console import Console
-from tests.messages import assert_message, raises_message
+from tests.messages import assert_any_message, assert_message, raises_message
 
 from sagaproof import HELD, Facts, History, Scenario, Verdict, World, violated
 from sagaproof._api.registry import Planted, planted
@@ -160,9 +160,9 @@ def test_failed_trials_are_printed(capsys: pytest.CaptureFixture[str]) -> None:
 
     out = capsys.readouterr().out
     assert "FAILURES" in out
-    assert "expected one of reverse-order" in out
+    assert_any_message(out.splitlines(), "P1", "reverse-order")
     assert "applied-once under 'billing.create_customer.1=lost'" in out
-    assert "0 of 1 planted bugs detected, 1 wrong check" in out
+    assert_any_message(out.splitlines(), "0 of 1", "1 wrong check")
 
 
 def test_json_counts_each_status() -> None:
@@ -192,7 +192,7 @@ def test_the_command_prints_one_object(capsys: pytest.CaptureFixture[str]) -> No
 def test_unknown_name_is_a_usage_error(capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(["selfcheck", "M01x"]) == 3
 
-    assert "Did you mean 'M01'" in capsys.readouterr().err
+    assert_message(capsys.readouterr().err, "'M01x'", "'M01'")
 
 
 def test_each_registered_bug_is_named_once() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable
 from typing import Any
 
@@ -200,14 +201,17 @@ def test_reports_show_a_property_and_its_best_partial_result() -> None:
         ("tried-again", 1, "shop.buy.1=503"),
     ]
     page = as_html(report)
-    assert "States to reach at least once" in page
+    assert "<th>sometimes</th>" in page
+    assert_message(re.findall("<h3>(.*)</h3>", page.partition("<th>sometimes</th>")[0])[-1])
     assert "2/3" in page
 
 
 def test_a_report_without_any_has_no_line_of_them() -> None:
     part = build_scenario(Outcome(campaign()), stable=True)
     assert sometimes_lines(part) == []
-    assert "at least once" not in as_html(Report(scenarios=(part,)))
+    page = as_html(Report(scenarios=(part,)))
+    assert "<th>sometimes</th>" not in page
+    assert_message("\n".join(re.findall("<h3>(.*)</h3>", page)))
 
 
 # In a test ----------------------------------------------------------------------------------------------
@@ -231,8 +235,9 @@ def reach(properties: Iterable[Sometimes] = (), required: Any = None) -> None:
 
 def test_one_of_the_users_is_required_by_its_name() -> None:
     reach([tries(1, 2)], ["tries"])
-    with pytest.raises(CampaignFailed, match="sometimes tries was never reached: 1 of 2"):
+    with pytest.raises(CampaignFailed) as caught:
         reach([tries(1, 9)], ["tries"])
+    assert_message(str(caught.value).splitlines()[0], "tries", "1 of 2")
 
 
 def test_a_built_in_one_is_required_by_its_name() -> None:

@@ -52,7 +52,7 @@ def test_the_exit_code_tells_whether_what_is_required_was_reached(
 
 def test_a_name_that_is_not_there_is_an_error(capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(["run", "looks", "--require-sometimes", "looked-thrice"]) == 3
-    assert "Did you mean 'looked-twice'?" in capsys.readouterr().out
+    assert_any_message(capsys.readouterr().out.splitlines(), "'looked-thrice'", "'looked-twice'")
 
 
 def test_json_has_stages_and_the_best_partial(capsys: pytest.CaptureFixture[str]) -> None:

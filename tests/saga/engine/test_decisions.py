@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from tests.messages import assert_message, raises_message
+from tests.messages import assert_any_message, assert_message, raises_message
 
 from sagaproof.saga import (
     AsyncRuntime,
@@ -364,7 +364,7 @@ def test_a_decision_that_fails_again_opens_a_new_case_for_the_next_one(books: Bo
     assert said(ending) == "escalated: "
     assert ending.case is not None
     assert ending.case.number == 2
-    assert "anna decided: retry (billing is up again)" in ending.case.text()
+    assert_any_message(ending.case.text().splitlines(), "anna", "retry", "billing is up again")
     assert list(books.world.cases) == ["order/case", "order/case-2"]
     books.is_broken = False
     assert said(decide(books, Decision.retry())) == "compensated"

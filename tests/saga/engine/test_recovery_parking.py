@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.messages import assert_message, raises_message
+from tests.messages import assert_any_message, assert_message, raises_message
 
 from sagaproof.saga import (
     AsyncRuntime,
@@ -217,7 +217,7 @@ def test_saga_whose_recovery_raises_is_parked(shop: Shop, monkeypatch: pytest.Mo
 
     monkeypatch.setattr("sagaproof.saga._engine.recovery.recover_saga", pursue)
     for _ in range(ATTEMPTS - 1):
-        with pytest.raises(ExceptionGroup, match=" 1 of "):
+        with raises_message(ExceptionGroup, 1, 2, varying=r"\(\d+ sub-exceptions?\)"):
             shop.runtime().recover()
     shop.runtime().recover()
     [message] = [one.reason for one in shop.runtime().parked()]
@@ -297,7 +297,7 @@ def test_case_of_a_parked_saga_advises_retry_and_offers_no_choices(shop: Shop) -
     assert parked.reason.startswith("record 2")
     assert case.todo[0].endswith(f"retry('b'): {parked.reason}")
     assert parked.reason in case.text()  # not truncated
-    assert "pivot  none known" in case.text()
+    assert_any_message(case.text().splitlines(), "pivot  ")
     assert Case.from_json(case.to_json()) == case
 
 

@@ -257,7 +257,7 @@ async def test_an_mcp_server_can_be_mounted_in_a_fastmcp_server(shop):
         declined = await client.call_tool("charge", {"amount": -1})
         await client.call_tool("give_up", {"reason": "declined"})
     assert declined["isError"]
-    assert "failed, not applied: " in text_of(declined)
+    assert_message(text_of(declined), "NotApplied", "the card was declined")
     assert shop.log == ["charge 5", "refund 5"]
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import expect
 from tests.harness.report.browser.conftest import Open
+from tests.messages import assert_message
 
 pytestmark = pytest.mark.integration
 
@@ -70,21 +71,14 @@ def test_a_finding_has_all_its_parts(open_page: Open) -> None:
     page.keyboard.press("e")
     card = page.locator(".finding").first
     heads = card.locator("h4").all_inner_texts()
-    assert heads == [
-        "Timeline",
-        "Errors and escalations",
-        "Nearest passing plan",
-        "Final state",
-        "Replay",
-        "Regression test",
-    ]
+    assert_message("\n".join(heads))
     terms = [term for term in card.locator(".facts dt").all_inner_texts() if term]
     assert terms[:5] == ["problem", "outcome", "final state", "because", "rule"]
     lanes = card.locator(".lanes th.lane").all_inner_texts()
     assert sorted(lanes) == ["billing", "crm", "desk", "ledger", "mail"]
     apart = card.locator(".lanes tr.apart")
     assert apart.locator("td.num").inner_text() == "4"
-    assert "first difference" in apart.inner_text()
+    assert_message(apart.locator("td.what").inner_text(), "mail.send", "≠")
     assert card.locator("mark").all_inner_texts() == ["503; not", "ok;"]
 
 
@@ -103,7 +97,7 @@ def test_an_effect_that_the_saga_was_not_told_of_is_marked(open_page: Open) -> N
     page = open_page().page
     marked = page.locator(".card[open] .lanes").first.locator(".did.gap")
     assert marked.count() == 1
-    assert "not confirmed to the saga" in marked.inner_text()
+    assert_message(marked.inner_text())
 
 
 def test_what_to_copy_is_copied_as_it_stands(open_page: Open) -> None:
