@@ -52,7 +52,7 @@ def test_rows_of_the_test_body_are_not_left_behind_by_an_agent_that_reads(shop):
 def test_the_rows_that_the_agent_changes_still_count_and_one_script_that_commits_is_enough(shop):
     campaign = attempt(stocking(shop, [READ, TAKE]))
     assert {finding.script.name for finding in campaign.findings} == {"takes, given up after 1"}
-    assert campaign.unchecked == []
+    assert campaign.unchecked == ["read-only scripts"]
 
 
 def test_a_machine_may_copy_a_file_over_its_database(sqlite_file):
