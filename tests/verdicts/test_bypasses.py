@@ -20,6 +20,7 @@ from sagaproof._api.campaigns import campaign_of_call
 from sagaproof._api.explored_test import exploration_of
 from sagaproof._api.machine_results import RESULTS
 from sagaproof._plugin.machines import machine_lines
+from sagaproof._plugin.reports import summarize_campaign
 from sagaproof._report.build.scenario import build_scenario
 from sagaproof._report.text.lines import headline
 from sagaproof._search.expected_findings import Outcome
@@ -68,8 +69,9 @@ def test_a_machine_names_its_gaps(db):
 
     with suppress(AssertionError, ExceptionGroup):  # the findings do not matter here
         Agent.run(settings(max_examples=5, derandomize=True, database=None, phases=[Phase.generate]))
-    campaign = {"problems": 0, "status": "clean", "failed": False, "messages": {}, "level": ""}
-    summary = {"name": "Agent", "result": RESULTS.pop().as_json(), "campaign": campaign}
+    result = RESULTS.pop()
+    campaign = summarize_campaign(build_scenario(Outcome(result.campaign("Agent"))), "")
+    summary = {"name": "Agent", "result": result.as_json(), "campaign": campaign}
     assert machine_lines([summary], verbose=False)[0].endswith("; gaps: database writes")
 
 
