@@ -4,6 +4,7 @@ from sagaproof._api.campaigns import campaign_of_call
 from sagaproof._api.explored_test import exploration_of
 from sagaproof._api.failure import failure_text
 from sagaproof._report.build.scenario import build_scenario
+from sagaproof._report.text.messages import gap_names
 from sagaproof._search.expected_findings import Outcome
 
 
@@ -29,6 +30,10 @@ def found(campaign):
 
 def problems(campaign):
     return {problem.id for problem in build_scenario(Outcome(campaign)).problems}
+
+
+def gaps(campaign):
+    return gap_names(build_scenario(Outcome(campaign)))
 
 
 def fixes_of(campaign):

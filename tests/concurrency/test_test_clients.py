@@ -4,7 +4,7 @@ import httpx
 import pytest
 from fastapi import FastAPI
 from fastapi.testclient import TestClient
-from tests.campaigns import explored
+from tests.campaigns import explored, gaps
 
 from sagaproof import explore
 
@@ -41,7 +41,7 @@ def test_a_test_client_is_no_gap(make_client):
         world.together(*[lambda: make_client().post("/orders")] * 2)
 
     campaign = explored(test)
-    assert campaign.unchecked == []
+    assert gaps(campaign) == []
     assert not any("writes to" in note for note in campaign.notes)
 
 

@@ -5,7 +5,7 @@ import sqlite3
 from contextlib import closing
 
 import pytest
-from tests.campaigns import attempt, explored
+from tests.campaigns import attempt, explored, gaps
 from tests.harness.machine.till import Seller, Till
 
 from sagaproof import AgentMachine, Script, ToolCall, database, explore
@@ -110,4 +110,4 @@ def test_writes_of_the_set_up_to_an_undeclared_database_are_no_gap(sqlite_file):
         with closing(sqlite3.connect(sqlite_file)) as connection, connection:
             connection.execute(STATEMENTS["take"])
 
-    assert explored(test).unchecked == []
+    assert gaps(explored(test)) == []

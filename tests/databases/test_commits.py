@@ -5,7 +5,7 @@ from contextlib import suppress
 
 import httpx
 import pytest
-from tests.campaigns import error_of, explored, found, problems, text_of
+from tests.campaigns import error_of, explored, found, gaps, problems, text_of
 from tests.messages import assert_message
 
 from sagaproof import database, explore
@@ -46,7 +46,7 @@ def checkout_test(shop, on_failure, **options):
 def test_a_failed_saga_that_restores_its_rows_passes(shop):
     campaign = explored(checkout_test(shop, [RESTOCK, FAIL]))
     assert found(campaign) == set()
-    assert campaign.unchecked == []
+    assert gaps(campaign) == []
     assert ("failed-compensation", "db.commit") in campaign.warnings
 
 

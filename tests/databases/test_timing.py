@@ -5,7 +5,7 @@ import time
 
 import httpx
 import pytest
-from tests.campaigns import explored, found, problems, text_of
+from tests.campaigns import explored, found, gaps, problems, text_of
 from tests.messages import assert_message
 
 from sagaproof import database, explore
@@ -34,7 +34,7 @@ def test_a_lost_update_is_found_and_a_lock_fixes_it(shop, locks):
     assert problems(campaign) == (set() if locks else {"race"})
     if not locks:
         assert_message(campaign.findings[0].says, "db.products[mug].stock", "4", "3")
-    assert campaign.unchecked == []
+    assert gaps(campaign) == []
 
 
 @pytest.mark.parametrize("locks", [False, True])

@@ -105,7 +105,7 @@ def test_a_dialect_that_no_call_reaches_is_a_gap():
 
     [message] = [note for note in campaign.notes if "no call reached" in note]
     assert_message(message, "crm", "HubSpot")
-    assert campaign.unchecked == ["services never called"]
+    assert [notice.subject for notice in campaign.notices if notice.kind == "unused"] == ["crm"]
 
 
 def test_the_error_replaces_that_of_the_sdk_in_an_existing_test():

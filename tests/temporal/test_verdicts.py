@@ -11,7 +11,7 @@ import pytest
 from temporalio import activity, workflow
 from temporalio.common import RetryPolicy
 from temporalio.exceptions import ActivityError, ApplicationError
-from tests.campaigns import error_of, explored, fixes_of, problems, text_of
+from tests.campaigns import error_of, explored, fixes_of, gaps, problems, text_of
 from tests.messages import assert_any_message, assert_message
 from tests.temporal.rentals import ENDS, STEPS, Rental, execute, exploring, mocks
 
@@ -48,7 +48,7 @@ def test_each_mistake_is_one_problem_at_basic(mistake, problem, named):
 def test_the_correct_workflow_passes_standard():
     campaign = explored(exploring(Rental, level="standard"))
     assert not campaign.findings, text_of(campaign)
-    assert not campaign.unchecked
+    assert gaps(campaign) == []
     assert {"cancel", "crash-after", "late-end"} <= {fault for _, fault in campaign.cells}
 
 
@@ -434,7 +434,7 @@ def test_an_application_error_refuses_a_late_call():
     test = exploring(
         Rental, activities=[charge, *mocks("reserve")], level="standard", families=["late effect"], faults=1
     )
-    assert explored(test).unchecked == []
+    assert gaps(explored(test)) == ["writes never called"]  # the card is declined before the mail
 
 
 def test_activities_can_be_declared_as_separate_services():

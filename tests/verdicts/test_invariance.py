@@ -22,6 +22,7 @@ import requests
 import urllib3
 from hypothesis import given
 from hypothesis import strategies as st
+from tests.campaigns import gaps
 from tests.intercept.support import explored, findings
 from tests.seeds import property_settings
 
@@ -181,7 +182,7 @@ def verdict(bug, style):
         durations=["once"],
         families=["rejection", "silence", "lost answer", "late effect", "slow"],
     )
-    assert campaign.unchecked == []
+    assert gaps(campaign) == []
     return findings(campaign)
 
 

@@ -3,7 +3,7 @@
 from unittest import mock
 
 import pytest
-from tests.campaigns import explored
+from tests.campaigns import explored, gaps
 from tests.messages import assert_any_message
 
 from sagaproof import explore, observed, write
@@ -47,7 +47,7 @@ def sell():
 
 @pytest.mark.parametrize("options", [{}, {"workers": 2}, {"faults": 0}], ids=str)
 def test_no_gap_if_each_service_is_called_or_needs_a_fault(options):
-    assert explored(explore(systems=[STOCK, PAYMENTS, PAGER], level="basic", **options)(sell)).unchecked == []
+    assert gaps(explored(explore(systems=[STOCK, PAYMENTS, PAGER], level="basic", **options)(sell))) == []
 
 
 def test_function_that_replaces_a_class_method_is_observed():
@@ -60,7 +60,7 @@ def test_function_that_replaces_a_class_method_is_observed():
             charge_all()
 
     campaign = explored(test)
-    assert campaign.unchecked == []
+    assert gaps(campaign) == []
     assert [call.first.args for call in campaign.baseline.calls] == [{"amount": 5}]
 
 
@@ -71,7 +71,7 @@ def test_class_that_the_test_replaces():
             sell()
 
     campaign = explored(test)
-    assert campaign.unchecked == ["calls to mocks", *GAP]
+    assert gaps(campaign) == ["calls to mocks", *GAP]
     [note] = [note for note in campaign.notes if note.startswith("no call reached payments")]
     assert "mock.patch" in note
     assert any('observed("mock:payments"' in note for note in campaign.notes)
@@ -87,7 +87,7 @@ def test_class_that_the_test_replaces():
 )
 def test_advice_fits_the_kind_of_service(service, named):
     campaign = explored(explore(systems=[STOCK, service], level="basic")(lambda: Stock().take()))
-    assert campaign.unchecked == GAP
+    assert gaps(campaign) == GAP
     assert_any_message(campaign.notes, named)
 
 
@@ -115,7 +115,11 @@ def report_of_shipping(**options):
     return build([Outcome(explored(test))])
 
 
-def uncalled_writes(report):
+def merged(shards):
+    return merge([Source(f"{number}.json", shard) for number, shard in enumerate(shards)])
+
+
+def unused(report):
     return [notice.subject for notice in report.scenarios[0].notices if notice.kind == "unused"]
 
 
@@ -125,12 +129,41 @@ def test_a_write_that_no_run_calls_is_a_gap_but_a_fallback_is_not(options):
     [message] = [each for each in notice_messages(report.scenarios[0], verbose=False) if "sail" in each.text]
     assert "drive" not in message.text
     assert message.kind == "gap"
-    assert uncalled_writes(report) == ["carrier.sail"]
+    assert unused(report) == ["carrier.sail"]
     assert gap_names(report.scenarios[0]) == ["writes never called"]
 
 
 def test_a_merge_keeps_only_the_writes_that_no_shard_called():
     shards = [report_of_shipping(shard=f"{number}/8", faults=1) for number in range(1, 9)]
-    assert ["carrier.drive, carrier.sail"] in map(uncalled_writes, shards)
-    merged = merge([Source(f"{number}.json", shard) for number, shard in enumerate(shards)])
-    assert uncalled_writes(merged) == ["carrier.sail"]
+    assert ["carrier.drive, carrier.sail"] in map(unused, shards)
+    assert unused(merged(shards)) == ["carrier.sail"]
+
+
+def take_or_order():
+    try:
+        Stock().take()
+    except Exception:  # noqa: BLE001
+        Carrier().drive()
+
+
+@pytest.mark.parametrize(
+    ("methods", "others", "expected"),
+    [
+        (["drive"], [], []),
+        (["drive", "sail"], [], ["writes never called"]),
+        (["drive", "sail"], [PAYMENTS], [*GAP, "writes never called"]),
+        (["drive"], [PAGER], GAP),
+    ],
+)
+def test_a_merge_has_the_gaps_of_the_whole_if_only_some_shards_reach_a_service(methods, others, expected):
+    def report(**options):
+        systems = [STOCK, observed(Carrier, writes=[write(method) for method in methods]), *others]
+        test = explore(systems=systems, level="basic", faults=1, **options)(take_or_order)
+        return build([Outcome(explored(test))])
+
+    shards = [report(shard=f"{number}/8") for number in range(1, 9)]
+    for order in (shards, shards[::-1]):
+        [scenario] = merged(order).scenarios
+        assert gap_names(scenario) == expected
+        assert sorted(scenario.notes) == sorted(report().scenarios[0].notes)
+    assert any("carrier" in unused(shard) for shard in shards)

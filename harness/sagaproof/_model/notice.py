@@ -32,8 +32,8 @@ class Notice(NamedTuple):
     - "note": the service whose exceptions are a guess, if that is what it says;
     - "skipped": the reason why plans did not run;
     - "error": the slug of the exception, if it was one of ours;
-    - a gap: what was not reached, such as the slug of a check. "uncompensated", "uncalled" (tools) and
-      "unused" (declared writes) list several names, separated by commas.
+    - a gap: what was not reached, such as the slug of a check. "uncompensated" and "uncalled" (tools) list
+      several names, separated by commas. "unused" names a service, or lists some of its declared writes.
 
     `run` is the script and the plan that caused an error.
     """
@@ -48,6 +48,11 @@ class Notice(NamedTuple):
     def is_gap(self) -> bool:
         """Whether more runs, such as those of another shard, could make it obsolete."""
         return self.kind in _GAP_KINDS
+
+
+def is_uncalled_service(kind: NoticeKind, subject: str) -> bool:
+    """Return whether a gap is about a whole service, such as "crm", and not writes, such as "crm.update"."""
+    return kind == "unused" and "." not in subject
 
 
 def note(text: str) -> Notice:

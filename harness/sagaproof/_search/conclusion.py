@@ -132,7 +132,7 @@ class Conclusion:
         campaign = self._campaign
         if campaign.errors:
             return
-        is_cut = campaign.settings.shard is not None or any(level.unfinished for level in campaign.levels)
+        is_cut = any(level.unfinished for level in campaign.levels)
         is_whole = bool(campaign.settings.faults) and not is_cut
         systems = self._worker.runner.world.state.systems.values()
         self._collector.add(*uncalled_services(systems, facts.called, is_whole=is_whole))

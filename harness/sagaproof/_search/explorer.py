@@ -342,7 +342,7 @@ class Explorer:
             collector.add(harness_error(error))
         collector.count_replay(plan, history)
         self._conclusion.conclude_replay(plan, compared=beside is not None)
-        collector.add(*self._runner.unchecked())
+        collector.add(*self._runner.notices())
         return collector.campaign
 
     def _run_for_comparison(self, script: Script, plan: Plan) -> RunResult:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
-from typing import Final
 
 from sagaproof._model.notice import Notice
 from sagaproof._wire.declarations import ObservedService
@@ -11,22 +10,21 @@ from sagaproof._wire.observed import ObservedSystem
 from sagaproof._wire.vendor import VendorDialect
 from sagaproof._world.system import System, dialect_of
 
-_GAP: Final = "services never called"
-
 
 def uncalled_services(
     systems: Iterable[System], called: Collection[str], *, is_whole: bool
 ) -> Iterator[Notice]:
-    """Yield the gaps, given the operations that were `called`.
+    """Yield at most one gap for each service, given the operations that were `called`.
 
     A service that only takes alerts needs a fault to be called, so it counts only if the search `is_whole`.
     """
     reached = {operation.partition(".")[0] for operation in called}
-    unused: list[str] = []
     for system in systems:
         if system.name in reached:
             if isinstance(system, ObservedSystem):
-                unused += [name for name in system.declared_writes() if name not in called]
+                unused = [name for name in system.declared_writes() if name not in called]
+                if unused:
+                    yield unused_writes(unused)
             continue
         dialect = dialect_of(system)
         if isinstance(dialect, VendorDialect) and dialect.is_expected:
@@ -34,12 +32,10 @@ def uncalled_services(
                 f"no call reached {system.name} as {dialect.vendor} in the saga. If one should, check that "
                 "no mock replaces its client"
             )
-            yield Notice("unchecked", _GAP, text)
+            yield Notice("unused", system.name, text)
         elif isinstance(system, ObservedSystem) and (is_whole or not _only_takes_alerts(system.spec)):
             text = f"no call reached {system.name}, so it got no faults. {_what_to_check(system.spec)}"
-            yield Notice("unchecked", _GAP, text)
-    if unused:
-        yield unused_writes(unused)
+            yield Notice("unused", system.name, text)
 
 
 def unused_writes(names: Iterable[str]) -> Notice:

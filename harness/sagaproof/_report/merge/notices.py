@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, TypeAlias
 
-from sagaproof._model.notice import Notice, detail, incomplete, skipped_plans
+from sagaproof._model.notice import Notice, detail, incomplete, is_uncalled_service, skipped_plans
 from sagaproof._model.plan import Plan
 from sagaproof._report.schema import ScenarioPart, ShardPart, SometimesPart
 from sagaproof._search.campaign import SometimesCount
@@ -72,6 +72,8 @@ def _notes(notices: Sequence[Notice], gaps: Mapping[_GapKey, Notice]) -> Iterato
 
 def _key(gap: Notice) -> _GapKey:
     """Identify a gap across shards. A list is the same gap whichever names it has."""
+    if gap.kind == "unused":  # there is one for each service
+        return (gap.kind, gap.subject.partition(".")[0])
     return (gap.kind, "" if gap.kind in _LISTS else gap.subject)
 
 
@@ -101,8 +103,10 @@ def _remaining_gap(reported: Sequence[Notice], merged: ScenarioPart, *, is_in_al
         return None if has_faults else gap
     if not is_in_all:
         return None
-    if gap.kind in _LISTS:
-        first, *others = (notice.subject.split(", ") for notice in reported)
+    # A shard that never called a service called none of its writes, so the other shards decide.
+    lists = [notice for notice in reported if not is_uncalled_service(notice.kind, notice.subject)]
+    if gap.kind in _LISTS and lists:
+        first, *others = (notice.subject.split(", ") for notice in lists)
         names = [name for name in first if all(name in other for other in others)]
         return _LISTS[gap.kind](names) if names else None
     return gap

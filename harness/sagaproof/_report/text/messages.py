@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final, Literal, NamedTuple
 
 from sagaproof._checks import catalogue
+from sagaproof._model.notice import is_uncalled_service
 from sagaproof._report.schema import NoticePart, ScenarioPart
 
 _GAP_NAMES: Final = {
@@ -59,7 +60,9 @@ def gap_names(scenario: ScenarioPart) -> list[str]:
     """Return the short names of the gaps, for a summary line."""
     names = set(scenario.unchecked)
     for notice in scenario.notices:
-        if notice.kind in _GAP_NAMES and not notice.fails and not _is_note(notice):
+        if is_uncalled_service(notice.kind, notice.subject):
+            names.add("services never called")
+        elif notice.kind in _GAP_NAMES and not notice.fails and not _is_note(notice):
             names.add(_GAP_NAMES[notice.kind])
     return sorted(names)
 
