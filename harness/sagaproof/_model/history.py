@@ -521,10 +521,19 @@ class History:
             return False
         if undo.undoes is None or undo.undoes.call is None:
             return True
-        target = self.calls[undo.undoes.call]
-        if target.operation.escalates:
-            return False
-        return not (self.asked_at and is_requested_undo(self.events, undo, target))
+        return not self.calls[undo.undoes.call].operation.escalates and undo.index not in self.requested_undos
+
+    @cached
+    def requested_undos(self) -> frozenset[int]:
+        """The indexes of the undo calls that an agent's model chose as ordinary steps."""
+        if not self.asked_at:
+            return frozenset()
+        requested = set()
+        for call in self.calls:
+            target = None if call.undoes is None else call.undoes.call
+            if target is not None and is_requested_undo(self.events, call, self.calls[target]):
+                requested.add(call.index)
+        return frozenset(requested)
 
     def _redoes(self, call: Call) -> bool:
         """Return whether a call reverses an undo, and so moves forward again."""

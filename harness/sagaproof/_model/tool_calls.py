@@ -71,7 +71,14 @@ def is_requested_undo(events: Sequence[Event], undo: Call, target: Call) -> bool
         has_failed = any(isinstance(one, Responded) and not one.ok for one in events[began : undo.started])
         if has_failed or target.started > began:
             return False
-    # A tool that fails although its undo succeeds had another purpose.
+    if not undo.ok:
+        return True
+    # A tool that fails although its undo has succeeded had another purpose. A success that comes only after
+    # the tool has returned belongs to the model's retry.
     steps = {request.step for request in requests.values()}
-    results = (one for one in events[undo.started :] if isinstance(one, ToolReturned) and one.step in steps)
-    return not undo.ok or any(result.outcome == "ok" for result in results)
+    for at, event in enumerate(events[undo.started :], start=undo.started):
+        if isinstance(event, ToolReturned) and event.step in steps:
+            steps.remove(event.step)
+            if event.outcome == "ok" or (not steps and at < undo.answered):
+                return True
+    return False

@@ -25,7 +25,8 @@ _KINDS: Final = frozenset({ToolRequested, ToolReturned, Called, Applied, Respond
 class _Outcomes:
     """The results that the agent of one process received, in order."""
 
-    def __init__(self) -> None:
+    def __init__(self, requested_undos: frozenset[int]) -> None:
+        self._requested_undos = requested_undos
         self._requests: dict[int, ToolRequested] = {}
         self._outcomes: dict[int, str] = {}
         self._effects: list[tuple[int, list[int]]] = []
@@ -43,10 +44,10 @@ class _Outcomes:
         That happens if it finds its saga finished, and is refused the calls that succeeded before.
         """
         gives_up = history.script.after_restart is AfterRestart.GIVE_UP
-        processes = [cls()]
+        processes = [cls(history.requested_undos)]
         for event in history.events:
             if isinstance(event, Restarted) and not event.at_rest and not gives_up:
-                processes.append(cls())
+                processes.append(cls(history.requested_undos))
             elif event.__class__ in _KINDS:
                 processes[-1].note(event)
         return reduce(lambda known, later: later if later.overtakes(known) else known, processes)
@@ -65,8 +66,9 @@ class _Outcomes:
             self._outcomes[event.step] = event.outcome
         elif isinstance(event, Called):
             self._tools[event.call] = event.tool
-        elif isinstance(event, Applied) and event.effect.undoes is None:
-            if steps := self._at_work(event.effect):
+        elif isinstance(event, Applied):
+            is_step = event.effect.undoes is None or event.effect.call in self._requested_undos
+            if is_step and (steps := self._at_work(event.effect)):
                 self._effects.append((event.effect.call, steps))
         elif isinstance(event, Responded) and event.ok:
             self._confirmed.add(event.call)

@@ -72,6 +72,7 @@ class Notes(NamedTuple):
     unrouted: list[str]
     real_waits: tuple[RealWait, ...]
     has_commits: dict[str, bool]
+    disproved: frozenset[str]
 
 
 class EnvironmentState(NamedTuple):
@@ -123,6 +124,7 @@ class Environment:
         self._threads = ThreadsOfRun()
         self._stack = ExitStack()
         self._hangs = 0
+        self._disproved: set[str] = set()
         self._notes: dict[str, Notice] = {}
         self._passed_writes: dict[str, set[str]] = {}
         """The notes about writes to each undeclared host."""
@@ -277,6 +279,7 @@ class Environment:
                 self._notes.setdefault(text, detail(text))
             for text in system.notes:
                 self.note(text)
+            self._disproved |= system.disproved
             for text in system.assumptions:
                 self._notes.setdefault(text, Notice("note", system.name, text))
 
@@ -342,7 +345,8 @@ class Environment:
     def _all_notes(self) -> list[Notice]:
         """Return the notes so far, and the gaps that a later run may still close."""
         unused = [Notice("unchecked", "unused databases", text) for text in self.databases.unused()]
-        return [*self._notes.values(), *unused]
+        notes = [notice for text, notice in self._notes.items() if text not in self._disproved]
+        return [*notes, *unused]
 
     def export_notes(self) -> Notes:
         """Return the notes for `merge_notes` in another process."""
@@ -353,12 +357,14 @@ class Environment:
             [*dispatcher.unrouted],
             self._watchdog.real_waits,
             dict(self.databases.has_commits),
+            frozenset(self._disproved),
         )
 
     def merge_notes(self, notes: Notes) -> None:
         """Add the notes of another process."""
         dispatcher = self.dispatcher
         self._notes.update(notes.notices)
+        self._disproved |= notes.disproved
         for known, more in ((dispatcher.would_hang, notes.would_hang), (dispatcher.unrouted, notes.unrouted)):
             known.extend(text for text in more if text not in known)
         self._watchdog.note_waits(notes.real_waits)

@@ -86,6 +86,8 @@ class ObservedSystem(System):
         self.fixture_value: Callable[[str], Any] = _no_fixtures
         self.errors: list[UsageError] = []
         self.notes: dict[str, None] = {}
+        self.disproved: set[str] = set()
+        """The notes that some run has shown to be needless, whether it came before or after them."""
         self.details: dict[str, None] = {}
         """The notices that only restate a declaration."""
         self.assumptions: dict[str, None] = {}
@@ -408,7 +410,10 @@ class ObservedSystem(System):
         ]
         if ref is None:  # only the arguments tell such rows apart
             keys.sort(key=lambda key: likeness(self.effects[key]["arguments"], delivery.args))
+        mismatch = f"{endpoint.route} named an object that no declared write returned; check ref= and by="
         if keys:
+            # The declaration works. Calls that match nothing name older objects, or ids that a model made up.
+            self.disproved.add(mismatch)
             row = self.effects[keys[-1]]
             done = [*row.get(_PARTS_DONE, ()), operation.name]
             if set(done).issuperset(self._endpoints[row["operation"]].operation.undo_parts):
@@ -424,9 +429,7 @@ class ObservedSystem(System):
             if endpoint.write is None and any(
                 self.effects.where(operation=name) for name in operation.undoes
             ):
-                self._note(
-                    f"{endpoint.route} named an object that no declared write returned; check ref= and by="
-                )
+                self._note(mismatch)
             elif endpoint.write is None and is_entry and not self._recorded.intersection(operation.undoes):
                 self._note(
                     f"{endpoint.route} was called with nothing to compensate, and is not checked; "

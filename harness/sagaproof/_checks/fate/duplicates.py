@@ -142,8 +142,24 @@ def _beyond_fault_free(history: History, steps: list[Effect]) -> Iterator[list[E
             wanted[fault_free.meaning(effect)] += 1
     for meaning, copies in by_meaning.items():
         extras = copies[wanted[meaning] :]
-        if wanted[meaning] and not all(is_ordered(history, extra) for extra in extras):
+        if all(is_ordered(history, extra) for extra in extras):
+            continue
+        if wanted[meaning]:
             yield copies
+        elif _deleted_on_request(fault_free, meaning) and (deleted := _deleted_on_request(history, meaning)):
+            # The model deleted the copy that it knew of. The others are duplicates all the same.
+            yield sorted([*copies, *deleted], key=lambda effect: effect.id)
+
+
+def _deleted_on_request(history: History, meaning: Hashable) -> list[Effect]:
+    """Return the effects with this meaning that an agent's model had undone as an ordinary step."""
+    deleted = []
+    for effect_id, undos in history.undone_by.items():
+        effect = history.effects[effect_id]
+        is_requested = any(undo.call in history.requested_undos for undo in undos)
+        if is_requested and not _counts(history, effect) and history.meaning(effect) == meaning:
+            deleted.append(effect)
+    return deleted
 
 
 def _unintended(history: History, steps: list[Effect]) -> Iterator[list[Effect]]:

@@ -1,0 +1,85 @@
+"""A deletion that the model asks for is a step of its task, also when a fault hits it."""
+
+import httpx
+import pytest
+from tests.campaigns import explored, problems
+from tests.frameworks.test_models import server
+
+from sagaproof import Answer, Script, ToolCall, agents, explore, observed, write
+from sagaproof.machine import IfFailed
+
+ADD = ToolCall("add", {"title": "draft"}, "c1")
+REMOVE = ToolCall("remove", {"pin": Answer("c1", "id")}, "c2")
+REMOVE_OLD = ToolCall("remove", {"pin": "pin_900"}, "c3")
+ADD_OTHER = ToolCall("add", {"title": "final"}, "c4")
+
+
+def board():
+    pins = []
+
+    def respond(request):
+        if request.method == "POST":
+            pins.append({"id": f"pin_{len(pins) + 1}", "slug": f"slug_{len(pins) + 1}"})
+        return httpx.Response(200, json=pins[-1] if request.method == "POST" else {})
+
+    client = httpx.Client(base_url="https://board.test", transport=httpx.MockTransport(respond))
+
+    def add(title: str) -> dict:
+        return client.post("/pins", json={"title": title}).raise_for_status().json()
+
+    def remove(pin: str) -> dict:
+        return client.delete(f"/pins/{pin}").raise_for_status().json()
+
+    def remove_quietly(pin: str) -> dict:
+        client.delete(f"/pins/{pin}")
+        return {}
+
+    def replace(pin: str) -> dict:
+        remove(pin)
+        return add("replacement")
+
+    return server([add, remove, remove_quietly, replace])
+
+
+def campaign_of(*calls, plan=None, give_up_after=None, ref="id", level="basic", **options):
+    service = observed("https://board.test", writes=[write("POST /pins", undo="DELETE /pins/{id}", ref=ref)])
+    script = Script("task", calls, give_up_after=give_up_after, is_cut=False)
+
+    @explore(agent=agents.mcp(board), systems=[service], scripts=[script], level=level, faults=1, **options)
+    def test():
+        pass
+
+    return explored(test, plan)
+
+
+@pytest.mark.parametrize("fault", ["503", "lost"])
+def test_a_deletion_that_the_model_retries_begins_no_rollback(fault):
+    retried = REMOVE._replace(if_failed=(REMOVE._replace(call_id="again"),))
+    campaign = campaign_of(ADD, retried, ADD_OTHER, plan=f"board.delete_pins.1={fault}", give_up_after=3)
+    assert campaign.replayed.undo_calls == []
+    assert problems(campaign) == {"no-rollback"}
+
+
+@pytest.mark.parametrize("fault", ["503", "lost"])
+def test_the_model_may_continue_after_a_deletion_that_reports_its_failure(fault):
+    tolerated = REMOVE._replace(if_failed=IfFailed.GO_ON)
+    assert problems(campaign_of(ADD, tolerated, plan=f"board.delete_pins.1={fault}")) == set()
+
+
+@pytest.mark.parametrize(("tool", "fault"), [("remove_quietly", "503"), ("replace", "lost")])
+def test_a_tool_that_hides_the_failure_or_stops_halfway_has_a_problem(tool, fault):
+    call = REMOVE._replace(tool=tool, if_failed=IfFailed.GO_ON)
+    assert len(problems(campaign_of(ADD, call, plan=f"board.delete_pins.1={fault}"))) == 1
+
+
+@pytest.mark.parametrize(("level", "expected"), [("basic", set()), ("standard", {"duplicate-write"})])
+@pytest.mark.parametrize("calls", [(ADD,), (ADD, REMOVE)], ids=len)
+def test_a_duplicate_has_the_same_verdict_if_the_model_deletes_the_copy_it_knows(calls, level, expected):
+    assert problems(campaign_of(*calls, plan="agent.mcp_result.1=result-lost", level=level)) == expected
+
+
+@pytest.mark.parametrize("options", [{}, {"workers": 2}], ids=str)
+@pytest.mark.parametrize(("ref", "count"), [("id", 0), ("slug", 1)])
+def test_an_unknown_object_is_a_warning_only_if_the_undo_never_matches(ref, count, options):
+    campaign = campaign_of(ADD, REMOVE_OLD, REMOVE, ref=ref, **options)
+    assert sum("ref=" in note for note in campaign.notes) == count
