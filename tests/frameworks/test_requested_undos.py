@@ -15,14 +15,23 @@ ADD_OTHER = ToolCall("add", {"title": "final"}, "c4")
 
 
 def board():
-    pins = []
+    pins, deleted = [], set()
 
     def respond(request):
         if request.method == "POST":
             pins.append({"id": f"pin_{len(pins) + 1}", "slug": f"slug_{len(pins) + 1}"})
-        return httpx.Response(200, json=pins[-1] if request.method == "POST" else {})
+            return httpx.Response(200, json=pins[-1])
+        status = 404 if request.url.path in deleted else 200
+        deleted.add(request.url.path)
+        return httpx.Response(status, json={})
 
     client = httpx.Client(base_url="https://board.test", transport=httpx.MockTransport(respond))
+
+    async def add_now(title: str) -> dict:
+        return add(title)
+
+    async def remove_now(pin: str) -> dict:
+        return remove(pin)
 
     def add(title: str) -> dict:
         return client.post("/pins", json={"title": title}).raise_for_status().json()
@@ -38,7 +47,10 @@ def board():
         remove(pin)
         return add("replacement")
 
-    return server([add, remove, remove_quietly, replace])
+    def listing() -> dict:
+        return {"pins": list(pins)}
+
+    return server([add, remove, remove_quietly, replace, listing, add_now, remove_now])
 
 
 def campaign_of(*calls, plan=None, give_up_after=None, ref="id", level="basic", **options):
@@ -54,16 +66,18 @@ def campaign_of(*calls, plan=None, give_up_after=None, ref="id", level="basic", 
 
 @pytest.mark.parametrize("fault", ["503", "lost"])
 def test_a_deletion_that_the_model_retries_begins_no_rollback(fault):
-    retried = REMOVE._replace(if_failed=(REMOVE._replace(call_id="again"),))
+    retried = REMOVE._replace(if_failed=(REMOVE._replace(call_id="again", if_failed=IfFailed.GO_ON),))
     campaign = campaign_of(ADD, retried, ADD_OTHER, plan=f"board.delete_pins.1={fault}", give_up_after=3)
     assert campaign.replayed.undo_calls == []
     assert problems(campaign) == {"no-rollback"}
 
 
-@pytest.mark.parametrize("fault", ["503", "lost"])
-def test_the_model_may_continue_after_a_deletion_that_reports_its_failure(fault):
+@pytest.mark.parametrize(
+    "plan", ["board.delete_pins.1=503", "board.delete_pins.1=lost", "agent.mcp_result.2=result-lost"]
+)
+def test_the_model_may_continue_after_a_deletion_that_reports_its_failure(plan):
     tolerated = REMOVE._replace(if_failed=IfFailed.GO_ON)
-    assert problems(campaign_of(ADD, tolerated, plan=f"board.delete_pins.1={fault}")) == set()
+    assert problems(campaign_of(ADD, tolerated, plan=plan)) == set()
 
 
 @pytest.mark.parametrize(("tool", "fault"), [("remove_quietly", "503"), ("replace", "lost")])
@@ -83,3 +97,33 @@ def test_a_duplicate_has_the_same_verdict_if_the_model_deletes_the_copy_it_knows
 def test_an_unknown_object_is_a_warning_only_if_the_undo_never_matches(ref, count, options):
     campaign = campaign_of(ADD, REMOVE_OLD, REMOVE, ref=ref, **options)
     assert sum("ref=" in note for note in campaign.notes) == count
+
+
+def test_the_failure_of_a_parallel_tool_makes_no_compensation_of_a_deletion():
+    failing = ToolCall("add_now", {"title": "beside"}, "c5", IfFailed.GO_ON)
+    turn = (failing, REMOVE._replace(tool="remove_now"))
+    campaign = campaign_of(ADD, turn, ADD_OTHER, plan="board.post_pins.2=503", give_up_after=3)
+    assert [call.ok for call in campaign.replayed.calls] == [True, False, True, True]
+    assert problems(campaign) == {"no-rollback"}
+
+
+RETRIED = ADD_OTHER._replace(if_failed=(ADD_OTHER._replace(call_id="again"),))
+
+
+@pytest.mark.parametrize("step", ["c1", 3])
+def test_the_run_for_comparison_deletes_its_own_object_if_a_retry_has_shifted_the_ids(step):
+    remove = ToolCall("remove", {"pin": Answer(step, "id")}, "c2")
+    calls = (RETRIED, ADD, ToolCall("add", {"title": "last"}, "c6"), remove)
+    campaign = campaign_of(*calls, plan="board.post_pins.1=lost")
+    assert [effect.args["title"] for effect in campaign.replayed.twin.standing] == ["final", "last"]
+    assert problems(campaign) == {"duplicate-write"}
+
+
+def test_a_result_that_only_the_fault_produces_is_passed_on_as_it_is():
+    remove_second = ToolCall("remove", {"pin": Answer("list", "pins.1.id")}, "c2")
+    careful = ADD._replace(
+        if_failed=(ADD._replace(call_id="again"), ToolCall("listing", {}, "list"), remove_second)
+    )
+    campaign = campaign_of(careful, plan="board.post_pins.1=lost")
+    assert campaign.replayed.twin.script.calls[-1].args == {"pin": "pin_2"}
+    assert problems(campaign) == set()

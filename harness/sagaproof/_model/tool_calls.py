@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, Protocol, TypeVar
 
-from sagaproof._model.event import Died, Event, Responded, ToolRequested, ToolReturned
+from sagaproof._model.event import Called, Died, Event, Relayed, Responded, ToolRequested, ToolReturned
 from sagaproof._model.history_index import Call
 from sagaproof._model.mentions import mentions, words_of
 
@@ -46,16 +46,31 @@ def possible_makers(pending: Sequence[R], key: str | None, tool: str) -> Sequenc
 
 def requests_behind(events: Sequence[Event], call: Call) -> dict[int, ToolRequested]:
     """Return the tool calls that may have made a call, by position."""
+    return _requests_at(events, call.started, call.first)
+
+
+def _requests_at(events: Sequence[Event], position: int, attempt: Called) -> dict[int, ToolRequested]:
     pending: dict[int, tuple[int, ToolRequested]] = {}
-    for at, event in enumerate(events[: call.started]):
+    for at, event in enumerate(events[:position]):
         if isinstance(event, ToolRequested):
             pending[event.step] = (at, event)
         elif isinstance(event, ToolReturned):
             pending.pop(event.step, None)
         elif isinstance(event, Died):
             pending.clear()
-    makers = possible_makers([request for _, request in pending.values()], call.first.key, call.first.tool)
+    makers = possible_makers([request for _, request in pending.values()], attempt.key, attempt.tool)
     return {at: request for at, request in pending.values() if request in makers}
+
+
+def _has_failed(events: Sequence[Event], began: int, until: int) -> bool:
+    """Return whether an attempt failed that the tool call at `began` may have made."""
+    own_calls = set()
+    for at, event in enumerate(events[began:until], start=began):
+        if isinstance(event, Called) and began in _requests_at(events, at, event):
+            own_calls.add(event.call)
+        elif isinstance(event, Responded) and not event.ok and event.call in own_calls:
+            return True
+    return False
 
 
 def is_requested_undo(events: Sequence[Event], undo: Call, target: Call) -> bool:
@@ -68,17 +83,21 @@ def is_requested_undo(events: Sequence[Event], undo: Call, target: Call) -> bool
         return False
     if len(requests) == 1:
         (began,) = requests
-        has_failed = any(isinstance(one, Responded) and not one.ok for one in events[began : undo.started])
-        if has_failed or target.started > began:
+        if target.started > began or _has_failed(events, began, undo.started):
             return False
-    if not undo.ok:
-        return True
-    # A tool that fails although its undo has succeeded had another purpose. A success that comes only after
-    # the tool has returned belongs to the model's retry.
-    steps = {request.step for request in requests.values()}
+    return not undo.ok or _is_purpose_of(events, undo, requests.values())
+
+
+def _is_purpose_of(events: Sequence[Event], undo: Call, requests: Iterable[ToolRequested]) -> bool:
+    """Return False if the tool calls fail although their undo has succeeded: they had another purpose."""
+    steps = {request.step for request in requests}
     for at, event in enumerate(events[undo.started :], start=undo.started):
+        if isinstance(event, Relayed) and event.fault:
+            return True  # a success was lost, and a repetition may fail because the object is gone
         if isinstance(event, ToolReturned) and event.step in steps:
-            steps.remove(event.step)
-            if event.outcome == "ok" or (not steps and at < undo.answered):
+            if event.outcome == "ok":
                 return True
+            steps.remove(event.step)
+            if not steps:
+                return at < undo.answered  # it succeeded only when the model retried it
     return False

@@ -10,16 +10,39 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import reduce
 from operator import countOf
-from typing import Final
+from typing import Final, NamedTuple
 
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Called, Responded, Restarted, ToolRequested, ToolReturned
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
-from sagaproof._model.script import AfterRestart, IfFailed, OtherWrite, Script, ToolCall, Turn, Wait, calls_of
+from sagaproof._model.script import (
+    AfterRestart,
+    Answer,
+    IfFailed,
+    OtherWrite,
+    Script,
+    ToolCall,
+    Turn,
+    Wait,
+    calls_of,
+)
 from sagaproof._model.tool_calls import possible_makers
+from sagaproof._run.agent import MissingField
 
 _KINDS: Final = frozenset({ToolRequested, ToolReturned, Called, Applied, Responded})
+
+
+class _Kept(NamedTuple):
+    """A call of the effective script, with the values that the agent sent.
+
+    `steps` are its own number in the run and those of retries that confirmed it. `answers` are the arguments
+    that came from earlier results, with the steps as numbers.
+    """
+
+    call: ToolCall
+    steps: list[int]
+    answers: dict[str, Answer]
 
 
 class _Outcomes:
@@ -34,7 +57,7 @@ class _Outcomes:
         self._confirmed: set[int] = set()
         self._tools: dict[int, str] = {}
         self._next = 1
-        self.unconfirmed: list[ToolCall] = []
+        self.unconfirmed: list[_Kept] = []
         """The calls that had an effect, although their outcome was reported to the agent as unknown."""
 
     @classmethod
@@ -89,24 +112,47 @@ class _Outcomes:
         number, self._next = self._next, self._next + 1
         return self._requests.get(number), self._outcomes.get(number, "unknown")
 
+    def keep(self, scripted: ToolCall, request: ToolRequested) -> _Kept:
+        """Return the call that stands for a step in the effective script."""
+        step_of = {earlier.call_id: step for step, earlier in self._requests.items() if step < request.step}
+        answers = {}
+        for name, value in scripted.args.items():
+            if isinstance(value, Answer):
+                step = step_of.get(value.step, 0) if isinstance(value.step, str) else value.step
+                answers[name] = Answer(step, value.field)
+        call = ToolCall(request.tool, request.args, request.call_id, IfFailed.GO_ON)
+        return _Kept(call, [request.step], answers)
+
     @property
     def did_anything(self) -> bool:
         """Return whether the previous step had an effect."""
         return any(self._maker(call, steps) == self._next - 1 for call, steps in self._effects)
 
 
-def effective_script(history: History) -> Script:
-    """Return the script without tolerated failures, and with the fallback calls in their place."""
+def effective_script(history: History, *, keeps_answers: bool = True) -> Script:
+    """Return the script without tolerated failures, and with the fallback calls in their place.
+
+    Ids differ between runs, so an argument that came from a result stays an `Answer`. Without
+    `keeps_answers`, it becomes the value that this run had.
+    """
     outcomes = _Outcomes.of(history)
     turns: list[Turn] = []
+    earlier: list[_Kept] = []
+
+    def add_turn(kept: list[_Kept]) -> None:
+        calls = [_with_answers(each, earlier) if keeps_answers else each.call for each in kept]
+        turns.append(calls[0] if len(calls) == 1 else tuple(calls))
+        earlier.extend(kept)
+
     for turn in history.script.calls:
         if isinstance(turn, Wait | OtherWrite):
             turns.append(turn)
             continue
         kept, instead, goes_on = _played(calls_of(turn), outcomes)
         if kept:
-            turns.append(kept[0] if len(kept) == 1 else tuple(kept))
-        turns += instead
+            add_turn(kept)
+        for fallback in instead:
+            add_turn([fallback])
         if not goes_on:
             break
     script = history.script
@@ -114,21 +160,32 @@ def effective_script(history: History) -> Script:
     return replace(script, calls=tuple(turns), give_up_after=given_up, afterwards=())
 
 
-def _played(turn: tuple[ToolCall, ...], outcomes: _Outcomes) -> tuple[list[ToolCall], list[ToolCall], bool]:
+def _with_answers(kept: _Kept, earlier: list[_Kept]) -> ToolCall:
+    """Return a call whose `Answer` arguments count the steps of the effective script."""
+    args = dict(kept.call.args)
+    for name, answer in kept.answers.items():
+        for number, source in enumerate(earlier, start=1):
+            if answer.step in source.steps:
+                args[name] = Answer(number, answer.field)
+    return kept.call._replace(args=args)
+
+
+def _played(turn: tuple[ToolCall, ...], outcomes: _Outcomes) -> tuple[list[_Kept], list[_Kept], bool]:
     """Return a turn's effective calls, its fallback calls, and whether the agent continued."""
     requested = [(call, *outcomes.step(), outcomes.did_anything) for call in turn]
-    kept: list[ToolCall] = []
-    instead: list[ToolCall] = []
+    kept: list[_Kept] = []
+    instead: list[_Kept] = []
     goes_on = True
     for call, known, outcome, did in requested:
         if known is None:
             return kept, instead, False
         alternatives = call.if_failed if goes_on and isinstance(call.if_failed, tuple) else ()
-        meant = ToolCall(known.tool, known.args, known.call_id, IfFailed.GO_ON)
+        meant = outcomes.keep(call, known)
         if outcome == "ok":
-            same = [one for one in outcomes.unconfirmed if one[:2] == meant[:2]]
+            same = [one for one in outcomes.unconfirmed if one.call[:2] == meant.call[:2]]
             if same and not did:  # the saga took it for a retry, and confirmed the earlier call
                 outcomes.unconfirmed.remove(same[0])
+                same[0].steps.append(known.step)
             else:
                 kept.append(meant)
             continue
@@ -163,14 +220,20 @@ class FaultFreeRuns:
                 history.twin = None
             return history
         played = effective_script(history)
-        text = _text(played)
-        if text == _text(effective_script(fault_free)):
+        if _text(played) == _text(effective_script(fault_free)):
             return history
-        if text not in self._known:
-            found = self._known[text] = run(played, EMPTY)
-            found.twin = found
-        history.twin = self._known[text]
+        try:
+            history.twin = self._run_of(played, run)
+        except MissingField:  # only the fault produced that field, such as the second item of a list
+            history.twin = self._run_of(effective_script(history, keeps_answers=False), run)
         return history
+
+    def _run_of(self, script: Script, run: Callable[[Script, Plan], History]) -> History:
+        text = _text(script)
+        if text not in self._known:
+            found = self._known[text] = run(script, EMPTY)
+            found.twin = found
+        return self._known[text]
 
 
 def _got_over_a_failure(history: History) -> bool:

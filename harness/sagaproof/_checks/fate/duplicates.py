@@ -136,10 +136,8 @@ def _beyond_fault_free(history: History, steps: list[Effect]) -> Iterator[list[E
     for effect in steps:
         if effect.full in repeated and effect.call not in intended and _counts(history, effect):
             by_meaning.setdefault(history.meaning(effect), []).append(effect)
-    wanted: Counter[Hashable] = Counter()
-    for effect in fault_free.effects:
-        if effect.full in repeated and _counts(fault_free, effect):
-            wanted[fault_free.meaning(effect)] += 1
+    comparable = [effect for effect in fault_free.effects if effect.full in repeated]
+    wanted = Counter(fault_free.meaning(effect) for effect in comparable if _counts(fault_free, effect))
     for meaning, copies in by_meaning.items():
         extras = copies[wanted[meaning] :]
         if all(is_ordered(history, extra) for extra in extras):
