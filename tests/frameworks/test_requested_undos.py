@@ -1,4 +1,4 @@
-"""A deletion that the model asks for is a step of its task, also when a fault hits it."""
+"""A deletion or update that the model asks for is a step of its task, also when a fault hits it."""
 
 import httpx
 import pytest
@@ -14,13 +14,15 @@ REMOVE_OLD = ToolCall("remove", {"pin": "pin_900"}, "c3")
 ADD_OTHER = ToolCall("add", {"title": "final"}, "c4")
 
 
-def board():
+def board():  # noqa: C901  # a list of tools
     pins, deleted = [], set()
 
     def respond(request):
         if request.method == "POST":
             pins.append({"id": f"pin_{len(pins) + 1}", "slug": f"slug_{len(pins) + 1}"})
             return httpx.Response(200, json=pins[-1])
+        if request.method == "PUT":
+            return httpx.Response(200, json={"id": request.url.path.rpartition("/")[2]})
         status = 404 if request.url.path in deleted else 200
         deleted.add(request.url.path)
         return httpx.Response(status, json={})
@@ -47,14 +49,21 @@ def board():
         remove(pin)
         return add("replacement")
 
+    def archive(wall: str) -> dict:
+        return client.put(f"/walls/{wall}").raise_for_status().json()
+
     def listing() -> dict:
         return {"pins": list(pins)}
 
-    return server([add, remove, remove_quietly, replace, listing, add_now, remove_now])
+    return server([add, remove, remove_quietly, replace, listing, add_now, remove_now, archive])
 
 
 def campaign_of(*calls, plan=None, give_up_after=None, ref="id", level="basic", **options):
-    service = observed("https://board.test", writes=[write("POST /pins", undo="DELETE /pins/{id}", ref=ref)])
+    writes = [
+        write("POST /pins", undo="DELETE /pins/{id}", ref=ref),
+        write("PUT /walls/{id}", idempotent=True),
+    ]
+    service = observed("https://board.test", writes=writes)
     script = Script("task", calls, give_up_after=give_up_after, is_cut=False)
 
     @explore(agent=agents.mcp(board), systems=[service], scripts=[script], level=level, faults=1, **options)
@@ -127,3 +136,13 @@ def test_a_result_that_only_the_fault_produces_is_passed_on_as_it_is():
     campaign = campaign_of(careful, plan="board.post_pins.1=lost")
     assert campaign.replayed.twin.script.calls[-1].args == {"pin": "pin_2"}
     assert problems(campaign) == set()
+
+
+@pytest.mark.parametrize("title", ["unrelated", "wall_7", "for wall_7"])
+def test_a_late_update_of_an_older_object_does_not_change_the_requests_that_name_it(title):
+    calls = (
+        ToolCall("add", {"title": title}, "c1"),
+        ToolCall("archive", {"wall": "wall_7"}, "c2", IfFailed.GO_ON),
+    )
+    campaign = campaign_of(*calls, plan="board.put_walls.1=late", level="standard")
+    assert problems(campaign) == {"unknown-outcome"}  # the tool does not log its timeout

@@ -595,7 +595,7 @@ class History:
         for name in {effect.full for effect in self.effects}:
             operation = self.operations[name]
             if operation.batch is not None:
-                created = self.created | fault_free.created
+                created = self._masked_ids
                 meanings |= batch_meanings(
                     operation, self.effects, fault_free.effects, fault_free.meaning, created
                 )
@@ -605,8 +605,7 @@ class History:
     def _requests(self) -> dict[int, Request]:
         """The request of each effect, by id. Remaining effects are matched with the fault-free run first."""
         requests = []
-        # A call may name an id before the call that counts as its creation, and that one may fail here.
-        created = self.created | (self.twin or self).created
+        created = self._masked_ids
         volatile = {system: self._volatile(system) for system in {effect.system for effect in self.effects}}
         for effect in sorted(self.effects, key=self.is_undone):
             args = mask(without_volatile(effect.args, volatile[effect.system]), created)
@@ -623,6 +622,21 @@ class History:
                 if self.applied_at[effect_id] > since:
                     matched[effect_id] = like_usual(request, usual)
         return matched
+
+    @cached
+    def _masked_ids(self) -> frozenset[str]:
+        """The ids that are ignored when requests are compared with those of the fault-free run."""
+        # A call may name an id before the call that counts as its creation, and that one may fail here.
+        fault_free = self.twin or self
+        own = self.created - fault_free.created
+        # In an observed service, the first update of an older object looks like its creation. The
+        # fault-free run can name such an object without having created it.
+        usual = fault_free._arguments  # noqa: SLF001
+        return fault_free.created | {name for name in own if mask(usual, frozenset({name})) == usual}
+
+    @cached
+    def _arguments(self) -> Hashable:
+        return mask([list(effect.args.values()) for effect in self.effects], self.created)
 
     def _volatile(self, system: str) -> frozenset[str]:
         return volatile_fields(self.tables.values(), system)

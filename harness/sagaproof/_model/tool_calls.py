@@ -93,7 +93,7 @@ def _is_purpose_of(events: Sequence[Event], undo: Call, requests: Iterable[ToolR
     steps = {request.step for request in requests}
     for at, event in enumerate(events[undo.started :], start=undo.started):
         if isinstance(event, Relayed) and event.fault:
-            return True  # a success was lost, and a repetition may fail because the object is gone
+            return True  # its result was lost, and a repetition may fail because the object is gone
         if isinstance(event, ToolReturned) and event.step in steps:
             if event.outcome == "ok":
                 return True
