@@ -146,3 +146,10 @@ def test_a_late_update_of_an_older_object_does_not_change_the_requests_that_name
     )
     campaign = campaign_of(*calls, plan="board.put_walls.1=late", level="standard")
     assert problems(campaign) == {"unknown-outcome"}  # the tool does not log its timeout
+
+
+@pytest.mark.parametrize("later", [(), (ADD_OTHER,)], ids=len)
+def test_a_deletion_that_is_applied_after_its_tool_has_returned_is_still_wanted(later):
+    tolerated = REMOVE._replace(if_failed=IfFailed.GO_ON)
+    campaign = campaign_of(ADD, tolerated, *later, plan="board.delete_pins.1=late", level="standard")
+    assert problems(campaign) == set()

@@ -50,6 +50,8 @@ class _Outcomes:
 
     def __init__(self, requested_undos: frozenset[int]) -> None:
         self._requested_undos = requested_undos
+        self._requesters: dict[int, list[int]] = {}
+        """The steps that sent each requested undo. It may be applied after they have returned."""
         self._requests: dict[int, ToolRequested] = {}
         self._outcomes: dict[int, str] = {}
         self._effects: list[tuple[int, list[int]]] = []
@@ -89,17 +91,24 @@ class _Outcomes:
             self._outcomes[event.step] = event.outcome
         elif isinstance(event, Called):
             self._tools[event.call] = event.tool
+            if event.call in self._requested_undos:
+                self._requesters[event.call] = self._at_work(event.call, event.key)
         elif isinstance(event, Applied):
-            is_step = event.effect.undoes is None or event.effect.call in self._requested_undos
-            if is_step and (steps := self._at_work(event.effect)):
+            if steps := self._steps_behind(event.effect):
                 self._effects.append((event.effect.call, steps))
         elif isinstance(event, Responded) and event.ok:
             self._confirmed.add(event.call)
 
-    def _at_work(self, effect: Effect) -> list[int]:
-        """Return the pending steps that may have caused an effect."""
+    def _steps_behind(self, effect: Effect) -> list[int]:
+        """Return the steps whose work an effect may be. A compensation is the work of none."""
+        if effect.undoes is None:
+            return self._at_work(effect.call, effect.key)
+        return self._requesters.get(effect.call, [])
+
+    def _at_work(self, call: int, key: str | None) -> list[int]:
+        """Return the pending steps that may have made a call."""
         waiting = [request for step, request in self._requests.items() if step not in self._outcomes]
-        makers = possible_makers(waiting, effect.key, self._tools.get(effect.call, ""))
+        makers = possible_makers(waiting, key, self._tools.get(call, ""))
         return [request.step for request in makers]
 
     def _maker(self, call: int, steps: list[int]) -> int:
