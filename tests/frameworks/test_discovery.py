@@ -12,7 +12,7 @@ from tests.messages import assert_message
 
 from sagaproof import AgentMachine, agents, database
 from sagaproof._api.machine_results import RESULTS
-from sagaproof._machine.explore_new_scripts import give_up_after_each_tool
+from sagaproof._machine.explore_new_scripts import unwind_after_each_tool
 from sagaproof._model.event import ToolRequested
 
 GO = {"messages": [("user", "Go.")]}
@@ -112,6 +112,6 @@ def test_stack_of_writes_stays_within_the_turn_limit(rooms, monkeypatch):
     with rooms._new_session() as session:
         histories = []
         monkeypatch.setattr(session, "count_systematic", lambda trial: histories.append(trial.history))
-        list(give_up_after_each_tool(session))
+        list(unwind_after_each_tool(session, gives_up=True))
     assert max(len(list(history.of(ToolRequested))) for history in histories) == 4
     assert not any(history.ending.errors for history in histories)

@@ -1,66 +1,157 @@
 """Follow the generated examples with faults that are placed systematically.
 
-Chance may miss a compensation, or reach it many times without failing it. `give_up_after_each_tool` unwinds
-stacks of growing depth, `reach_compensations` gives up after each operation that still was not compensated,
-`fail_each_tool` fails the commits and the result of each write tool, and `fill_matrix` gives each operation
-the core faults that it has missed. `outlast_sdk_retries` prolongs those that an SDK absorbs.
+Chance may miss a compensation, or reach it many times without failing it. `unwind_after_each_tool` unwinds
+stacks of growing depth and fails their calls, `reach_compensations` gives up after each operation that still
+was not compensated, `fail_each_tool` fails the commits and the result of each write tool, and `fill_matrix`
+gives each operation the core faults that it has missed.
 `promote` goes further, and runs whole scripts under every single fault.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from dataclasses import replace
 from itertools import chain, zip_longest
 from typing import Final
 
 from sagaproof._machine.arguments import ResultField
 from sagaproof._machine.live_run import LiveRun
-from sagaproof._machine.run_script import Place, Trials, classes_by_point, is_shared
+from sagaproof._machine.run_script import Place, Trial, Trials, classes_by_point, is_shared
 from sagaproof._machine.session import Promotion, Session, Violation
 from sagaproof._model.event import AtPoint
-from sagaproof._model.history import History
+from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.plan import EMPTY, Injection
 from sagaproof._model.point import Phase
 from sagaproof._model.script import Script, ToolCall, calls_of
-from sagaproof._search.sdk_retries import can_prolong
+from sagaproof._model.tool_calls import requests_behind
+from sagaproof._search.retries import is_retried
 
 RUNS_MAX: Final = 4000
 _STACK_MAX: Final = 8
 
 
-def give_up_after_each_tool(session: Session) -> Iterator[Violation]:
-    """Call each tool after the reversible writes that have succeeded, and give up without any fault.
+def unwind_after_each_tool(session: Session, *, gives_up: bool) -> Iterator[Violation]:
+    """Make each tool the last of a script, and fail its calls and the compensations in every plain way.
 
-    This shows the order in which several steps are compensated, and what happens to them after each pivot.
+    Order, pivot and silent failures are thus tested by the same runs whatever Hypothesis has drawn. If the
+    model `gives_up`, it also does so after each script.
+    """
+    failures = _Failures(session.trials)
+    for trial in _stacks(session, gives_up=gives_up):
+        if (violation := session.count_systematic(trial)) is not None:
+            yield violation
+        if trial.history.is_aborted or not trial.history.asked_at:
+            continue
+        for history in failures.runs_of(trial.history):
+            if (violation := session.judge_promoted(history)) is not None:
+                yield violation
+
+
+def _stacks(session: Session, *, gives_up: bool) -> Iterator[Trial]:
+    """Call each tool after the reversible writes that have succeeded, and a write after each pivot.
+
     The stack of writes begins anew when the agent's turn limit or its handoffs leave no way to go on.
     """
     stack: list[str] = []
+    pivots: dict[str, None] = {}
     vocabulary = session.vocabulary
     waiting = [tool for tool in vocabulary.tools if tool not in vocabulary.routes.handoffs]
     while waiting:
         has_grown, postponed = False, []
         for tool in waiting:
-            run, below = session.start_run(), stack[-_STACK_MAX:]
-            for earlier in below:
-                _call(session, run, earlier)
+            below = stack[-_STACK_MAX:]
+            run = _run_of(session, below)
             call = _call(session, run, tool)
             if call is None and below:
                 run, below = session.start_run(), []
                 call = _call(session, run, tool)
             has_succeeded = call is not None and run.is_running and not run.progress.failed
             is_needed = call is not None and _is_needed_later(session, run, call)
-            run.end(gives_up=True)
+            run.end(gives_up=gives_up or run.progress.failed)
             trial = session.end_run()
-            if (violation := session.count_systematic(trial)) is not None:
-                yield violation
-            if not has_succeeded or trial.history.is_aborted or _has_pivot(trial.history):
+            yield trial
+            if _has_pivot(trial.history):
+                pivots[tool] = None
+            if not has_succeeded or trial.history.is_aborted or tool in pivots:
                 # A pivot belongs after all the others, and a call that failed may need their results.
                 postponed.append(tool)
             elif is_needed:
                 stack, has_grown = [*below, tool], True
         waiting = postponed if has_grown else []
+    if not stack:
+        return
+    # With only one reversible tool, it has to be called twice to show an order, or to surround a pivot.
+    *earlier, last = stack[-_STACK_MAX:]
+    scripts = [[*(earlier or [last]), pivot, last] for pivot in pivots]
+    if not earlier:
+        scripts.append([last, last])
+    for tools in scripts:
+        run = _run_of(session, tools)
+        run.end(gives_up=gives_up or run.progress.failed)
+        yield session.end_run()
+
+
+def _run_of(session: Session, tools: list[str]) -> LiveRun:
+    run = session.start_run()
+    for tool in tools:
+        _call(session, run, tool)
+    return run
+
+
+class _Failures:
+    """Fails the last tool call of each script, and each compensation that no earlier script had."""
+
+    def __init__(self, trials: Trials) -> None:
+        self._trials = trials
+        self._failed_undos: set[Hashable] = set()
+
+    def runs_of(self, usual: History) -> Iterator[History]:
+        """Yield the runs that add faults to a fault-free run."""
+        yield from self._fail_compensations(usual, usual)
+        last_turn = (call for call in usual.calls if call.started > usual.asked_at[-1])
+        steps = _first_and_last(call for call in last_turn if call.phase is Phase.FORWARD)
+        for history in self._fail(steps, usual, usual):
+            yield history
+            # A tool that fails may take another path to the compensations than a model that gives up.
+            yield from self._fail_compensations(history, usual)
+
+    def _fail_compensations(self, history: History, usual: History) -> Iterator[History]:
+        undos = [call for call in history.calls if call.phase is Phase.UNDO]
+        untried = []
+        for undo in undos:
+            step = None if undo.undoes is None else undo.undoes.call
+            requests = {} if step is None else requests_behind(history.events, history.calls[step])
+            tools = frozenset(request.tool for request in requests.values())
+            # The last one is a case of its own, because a later success may overwrite an earlier error.
+            case = (undo.operation.full, undo.first.site, tools, bool(history.plan), undo is undos[-1])
+            if case not in self._failed_undos:
+                self._failed_undos.add(case)
+                untried.append(undo)
+        return self._fail(untried, history, usual)
+
+    def _fail(self, calls: list[Call], history: History, usual: History) -> Iterator[History]:
+        trials = self._trials
+        if not calls or len(history.plan) >= trials.settings.faults:
+            return
+        points = {call.first.point for call in calls}
+        for place in trials.places(history):
+            given_up_at_once = set()
+            for injection in place.plain_failures if place.point in points else ():
+                if injection.fault in given_up_at_once:
+                    continue  # with a longer duration, the run would be the same
+                for faulted in trials.until_given_up(usual.script, history.plan.plus(injection), usual):
+                    if not is_retried(injection, faulted):
+                        given_up_at_once.add(injection.fault)
+                    yield faulted
+
+
+def _first_and_last(calls: Iterable[Call]) -> list[Call]:
+    """Drop the calls in the middle of a loop."""
+    by_place: dict[tuple[str, str], list[Call]] = {}
+    for call in calls:
+        by_place.setdefault((call.operation.full, call.first.site), []).append(call)
+    return [call for repeated in by_place.values() for call in (repeated[0], repeated[-1])]
 
 
 def _call(session: Session, run: LiveRun, tool: str) -> ToolCall | None:
@@ -146,7 +237,7 @@ def _faults_in_last_turn(trials: Trials, usual: History, *, retries: bool) -> It
             continue
         if is_shared(usual.operations[place.point.operation]):
             for injection in trials.core_faults(place):
-                yield trials.run(script, EMPTY.plus(injection), usual)
+                yield from trials.until_given_up(script, EMPTY.plus(injection), usual)
         elif retries and (lost := Injection(place.point, "lost")) in place.fitting:
             retrying = _with_retry(script)
             yield trials.run(retrying, EMPTY.plus(lost), trials.fault_free(retrying))
@@ -166,30 +257,12 @@ def fill_matrix(session: Session) -> Iterator[Violation]:
         place = _first_place(trials, history, step)
         core = [] if place is None else trials.core_faults(place)
         missing = [injection for injection in core if not matrix.has_tried(step, injection)]
-        fault_free = trials.fault_free(history.script) if missing else None
-        for injection in missing:
-            violation = session.judge_promoted(
-                trials.run(history.script, history.plan.plus(injection), fault_free)
-            )
-            if violation is not None:
-                yield violation
-
-
-def outlast_sdk_retries(session: Session) -> Iterator[Violation]:
-    """Fail each operation of a vendor for as long as its SDK retries, so that the tool gets the error."""
-    trials = session.trials
-    for step, history in list(session.matrix.reached.items()):
-        place = _first_place(trials, history, step)
-        if place is None:
+        if not missing:
             continue
-        operation = history.operations[place.point.operation]
-        for injection in place.fitting:
-            if injection.times != 1 or not can_prolong(injection, operation, trials.settings):
-                continue
-            fault_free = trials.fault_free(history.script)
-            once = trials.run(history.script, history.plan.plus(injection), fault_free)
-            for longer in trials.prolonged(once, fault_free):
-                if (violation := session.judge_promoted(longer)) is not None:
+        fault_free = trials.fault_free(history.script)
+        for injection in missing:
+            for faulted in trials.until_given_up(history.script, history.plan.plus(injection), fault_free):
+                if (violation := session.judge_promoted(faulted)) is not None:
                     yield violation
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Container, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cache, cached_property
 from itertools import groupby
-from typing import ClassVar, NamedTuple
+from typing import ClassVar, Final, NamedTuple
 
 from sagaproof._checks.mistakes import impact_order
 from sagaproof._checks.protocol import Verdict
@@ -17,19 +17,21 @@ from sagaproof._model.fault import Fault, Observed, applicable
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import RELAYS, EffectClass, Operation
-from sagaproof._model.plan import ALL, EMPTY, Injection, Plan
+from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.point import Phase, Point, PointClass
 from sagaproof._model.script import Script
 from sagaproof._problems.cause import Cause
 from sagaproof._run.runner import Runner
 from sagaproof._search.campaign import Campaign, SometimesCount
-from sagaproof._search.candidates import Candidates, point_class
+from sagaproof._search.candidates import point_class
 from sagaproof._search.judge import Verdicts
+from sagaproof._search.retries import can_prolong, longer_plans
 from sagaproof._search.sampling import JudgedRun, Sampler
-from sagaproof._search.sdk_retries import longer_plan
 from sagaproof._search.settings import DURATIONS, Settings
 from sagaproof._search.subject import Subject
 from sagaproof.errors import InternalError
+
+_PLAIN_FAILURES: Final = ("422", "503", "timeout", "lost", "commit-fails")
 
 
 class Place(NamedTuple):
@@ -37,6 +39,16 @@ class Place(NamedTuple):
 
     point: Point
     fitting: Sequence[Injection]
+
+    @property
+    def plain_failures(self) -> list[Injection]:
+        """The ways to fail that error handlers tell apart: rejected, down, timed out and lost."""
+        return [
+            injection
+            for name in _PLAIN_FAILURES
+            for injection in self.fitting
+            if name in {injection.fault, FAULTS[injection.fault].representative}
+        ]
 
 
 @dataclass(slots=True)
@@ -80,18 +92,9 @@ class Trials:
         self.campaign: Campaign | None = None
         self.sometimes: dict[str, SometimesCount] = {}
         self._watched: set[str] = set()
-        self._prolonged: dict[tuple[str, str], set[int]] = {}
-        """The durations that `prolonged` has tried, by operation and fault."""
         self._sampler = Sampler(subject, settings, runner)
         self._judge = self._sampler.evaluator.judge
         self.candidates = self._sampler.evaluator.candidates
-        # A compensation is usually retried, so only a lasting fault shows what happens when it fails. That
-        # is worth testing even at a level whose faults last once, unless the user has chosen the durations.
-        self._lasting: Candidates | None = None
-        if settings.level_omits_lasting_faults:
-            driver = subject.driver
-            lasting = replace(settings, durations=("all",))
-            self._lasting = Candidates(lasting, restarts=driver.restarts, cancels=driver.asynchronous)
 
     @property
     def runs(self) -> int:
@@ -148,30 +151,23 @@ class Trials:
         """Return a campaign that consists of one trial."""
         return Sampler(self.subject, self.settings, self.runner).conclude([(*_sampled(trial), None)])
 
-    def prolonged(self, history: History, fault_free: History) -> Iterator[History]:
-        """Yield runs in which the last fault of a run lasts longer and longer, until its SDK gives up."""
-        while (plan := longer_plan(history, self.settings)) is not None:
-            (longer,) = set(plan) - set(history.plan)
-            self._prolonged.setdefault((longer.point.operation, longer.fault), set()).add(longer.times)
-            history = self.run(history.script, plan, fault_free)
-            yield history
+    def until_given_up(self, script: Script, plan: Plan, fault_free: History) -> Iterator[History]:
+        """Yield the run of a plan, and those in which its last fault outlasts the retries."""
+        history = self.run(script, plan, fault_free)
+        yield history
+        for longer in longer_plans(history, self.settings):
+            yield from self.until_given_up(script, longer, fault_free)
 
     def places(self, history: History) -> list[Place]:
         """Return the points after the last fault of a run, in trace order."""
-        lasting: dict[Point, list[Injection]] = {}
-        if self._lasting is not None:
-            classes = classes_by_point(history)
-            for injection in self._lasting.of(history):
-                if injection.times == ALL and classes[injection.point].phase is Phase.UNDO:
-                    lasting.setdefault(injection.point, []).append(injection)
-        candidates = self.candidates.of(history)
-        for injection in candidates:
-            durations = self._prolonged.get((injection.point.operation, injection.fault))
-            if durations and injection.times == 1:
-                longer = (injection._replace(times=times) for times in sorted(durations))
-                lasting.setdefault(injection.point, []).extend(longer)
-        by_point = groupby(candidates, key=lambda injection: injection.point)
-        return [Place(point, (*injections, *lasting.get(point, ()))) for point, injections in by_point]
+        by_point = groupby(self.candidates.of(history), key=lambda injection: injection.point)
+        return [Place(point, tuple(injections)) for point, injections in by_point]
+
+    def allows(self, injection: Injection, place: Place) -> bool:
+        """Return whether this level has a fault at a place, perhaps only by prolonging it."""
+        if injection in place.fitting:
+            return True
+        return can_prolong(injection.fault, self.settings) and injection._replace(times=1) in place.fitting
 
     @cached_property
     def kinds(self) -> tuple[tuple[str, int], ...]:
@@ -212,7 +208,7 @@ class Trials:
         return tuple(alike.values())
 
     def core_faults(self, place: Place) -> list[Injection]:
-        """Return the core faults of a place, and where a lasting fault is possible, that of each too.
+        """Return the core faults of a place, and each of its `plain_failures`.
 
         Commits and a model have faults of their own. Of those, the simplest of each class counts.
         """
@@ -221,8 +217,7 @@ class Trials:
             return [
                 one
                 for one in place.fitting
-                if (one.fault, one.times) in self.core_kinds
-                or (one.times == ALL and (one.fault, 1) in self.core_kinds)
+                if (one.fault, one.times) in self.core_kinds or one in place.plain_failures
             ]
         alike: dict[Hashable, Injection] = {}
         for injection in place.fitting:

@@ -20,10 +20,9 @@ from sagaproof._machine.drawing import independent_examples
 from sagaproof._machine.explore_new_scripts import (
     fail_each_tool,
     fill_matrix,
-    give_up_after_each_tool,
-    outlast_sdk_retries,
     promote,
     reach_compensations,
+    unwind_after_each_tool,
 )
 from sagaproof._machine.profiles import is_saved_only
 from sagaproof._machine.rules import AgentRules
@@ -172,17 +171,17 @@ class _Search:
         session.begin_search()
         # Each is a generator, which makes its runs only when those before it are exhausted.
         searches: list[Iterator[Violation]] = []
-        if getattr(self._machine, "give_up", None) is not None:
-            if (
-                self._machine.call_tool is AgentRules.call_tool
-            ):  # or else the user decides how tools are called
-                searches.append(give_up_after_each_tool(session))
+        gives_up = getattr(self._machine, "give_up", None) is not None
+        # A machine with a rule of its own decides how tools are called.
+        calls_any_tool = self._machine.call_tool is AgentRules.call_tool
+        if calls_any_tool:
+            searches.append(unwind_after_each_tool(session, gives_up=gives_up))
+        if gives_up:
             searches.append(reach_compensations(session))
-        if self._machine.call_tool is AgentRules.call_tool:
+        if calls_any_tool:
             retries = getattr(self._machine, "retry_failed_call", None) is not None
             searches.append(fail_each_tool(session, retries=retries))
         searches.append(fill_matrix(session))
-        searches.append(outlast_sdk_retries(session))
         if promotes:
             searches.append(promote(session, self._promoted_max, is_enough=lambda: self._is_over))
         for _ in chain.from_iterable(searches):

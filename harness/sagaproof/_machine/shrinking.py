@@ -133,9 +133,9 @@ class _Shrinker:
         point_class = old_classes[injection.point]
         candidates = []
         for place in self._trials.places(new):
-            if new_classes.get(place.point) == point_class:
-                moved = injection._replace(point=place.point)
-                candidates += [fitting for fitting in place.fitting if fitting == moved]
+            moved = injection._replace(point=place.point)
+            if new_classes.get(place.point) == point_class and self._trials.allows(moved, place):
+                candidates.append(moved)
         if not candidates:
             return None
         old_points = [point for point in old_classes if old_classes[point] == point_class]
@@ -150,10 +150,9 @@ def run_if_possible(trials: Trials, script: Script, plan: Plan, fault_free: Hist
     history, placed, unplaced = fault_free, EMPTY, list(plan)
     # A point may exist only through another fault, like that of a compensation. So add one fault at a time.
     while unplaced:
-        possible: set[Injection] = set()
-        for place in trials.places(history):
-            possible.update(place.fitting)
-        injection = next((injection for injection in unplaced if injection in possible), None)
+        places = trials.places(history)
+        possible = (one for place in places for one in unplaced if trials.allows(one, place))
+        injection = next(possible, None)
         if injection is None:
             return None
         unplaced.remove(injection)

@@ -12,6 +12,7 @@ from sagaproof._model.event import ToolRequested, ToolReturned
 from sagaproof._model.history import History
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase
+from sagaproof._search.retries import is_retried
 
 
 def _reason(error: str) -> str:
@@ -33,7 +34,10 @@ class Matrix:
         # In a run that fails with several faults, the problem of one may hide that of another.
         if not trial.violated or len(trial.plan) == 1:
             classes = classes_by_point(trial.history)
-            self._tried.update((*classes[one.point][:2], one.fault, one.times) for one in trial.plan)
+            for injection in trial.plan:
+                # A fault that a retry got over has not reached the error path.
+                if not is_retried(injection, trial.history):
+                    self._tried.add((*classes[injection.point][:2], injection.fault, injection.times))
         for history in () if trial.violated else (trial.history, trial.history.twin):
             if history is not None and len(history.plan) < self._faults_max:
                 self._add_steps(history)

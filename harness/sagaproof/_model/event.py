@@ -53,6 +53,14 @@ class Called(NamedTuple):
         """Whether it is a declared activity that is assumed to be idempotent. The saga never sees its key."""
         return self.key == self.activity
 
+    def repeats(self, failed: Called, *, is_commit: bool) -> bool:
+        """Return whether this is a retry of an earlier attempt, by the same process."""
+        if (self.point.operation, self.point.restart) != (failed.point.operation, failed.point.restart):
+            return False
+        if is_commit:  # each is a call of its own, and a repeated transaction may draw new ids
+            return (self.site, self.phase, self.args) == (failed.site, failed.phase, failed.args)
+        return self.call == failed.call
+
 
 class Applied(NamedTuple):
     """An effect was committed: `late` after its caller got a response, or `again` by a duplicate."""

@@ -74,8 +74,7 @@ class Candidates:
         self._has_activities = has_activities
         self._restarts = restarts
         self._kinds = _kinds_of(settings, cancels=cancels)
-        durations = settings.durations_for(has_activities=has_activities)
-        self._durations = tuple(DURATIONS[name] for name in durations)
+        self._durations = tuple(DURATIONS[name] for name in settings.durations)
         self.matched: set[str] = set()
         self._options: dict[tuple[str, Phase], tuple[_Option, ...]] = {}
         self.excluded: dict[tuple[str, str], str] = {}

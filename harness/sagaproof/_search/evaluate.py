@@ -15,7 +15,7 @@ from sagaproof._search.facts import FactAccumulator
 from sagaproof._search.fingerprints import fingerprint_of, signature
 from sagaproof._search.judge import CheckError, Judge
 from sagaproof._search.results import RunResult
-from sagaproof._search.sdk_retries import longer_plan
+from sagaproof._search.retries import longer_plans
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 
@@ -84,7 +84,7 @@ class Evaluator:
             caveats,
             self.judge.diagnose(history, violations),
             self.candidates.choices(history),
-            longer_plan(history, self._settings),
+            longer_plans(history, self._settings),
         )
 
     def retain(self, history: History) -> None:

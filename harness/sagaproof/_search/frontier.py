@@ -83,8 +83,7 @@ class Frontier:
     def add_variants(self, script: str, parent: RunResult, number: int, *, owned: bool) -> None:
         """Queue the plans that add a choice or prolong a fault. They stay in the parent's level and shard."""
         plans = [parent.plan.plus(choice) for choice in parent.choices]
-        if parent.longer is not None:
-            plans.append(parent.longer)
+        plans += parent.longer
         jobs = [Job(plan, parent, None, number, owned) for plan in plans]
         self._variants.setdefault(script, []).extend(jobs)
         self.remaining[len(parent.plan.faults)] += owned * len(jobs)

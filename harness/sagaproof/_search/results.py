@@ -42,7 +42,7 @@ class RunResult(NamedTuple):
         caveats: The warnings of a run that violates no check.
         causes: The cause of each violation, in the same order.
         choices: The switches and redeliveries that can be added to the plan.
-        longer: The plan whose last fault also hits the retry with which an SDK has absorbed it.
+        longer: The plans in which its last fault lasts until a retry gives up.
     """
 
     plan: Plan
@@ -58,7 +58,7 @@ class RunResult(NamedTuple):
     caveats: tuple[Caveat, ...] = ()
     causes: tuple[Cause, ...] = ()
     choices: tuple[Injection, ...] = ()
-    longer: Plan | None = None
+    longer: tuple[Plan, ...] = ()
 
     def mistake_behind(self, slug: str) -> str:
         """Return the mistake that violated a check, or "" if the run was not diagnosed."""
