@@ -44,6 +44,7 @@ from sagaproof._checks.builtin.same_as_twin import SameAsTwin
 from sagaproof._checks.builtin.terminates import Terminates
 from sagaproof._checks.builtin.truthful_claim import TruthfulClaim
 from sagaproof._checks.builtin.truthful_to_agent import TruthfulToAgent
+from sagaproof._checks.builtin.undo_can_work import UndoCanWork
 from sagaproof._checks.builtin.undo_commutes import UndoCommutes
 from sagaproof._checks.builtin.undo_tries_as_hard import UndoTriesAsHard
 from sagaproof._checks.builtin.undo_twice_is_once import UndoTwiceIsOnce
@@ -87,6 +88,7 @@ def checks(
         UndoCommutes(),
         NoClobber(),
         OwnEffectsOnly(),
+        UndoCanWork(),
         BooksBalance(),
         ReverseOrder((one, "*") if isinstance(one, str) else one for one in independent),
         NoUndoSkipped(),

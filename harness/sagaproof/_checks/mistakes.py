@@ -63,6 +63,7 @@ class Mistake(StrEnum):
     FALSE_FAILURE = "false-failure"
     WRITE_AFTER_FAILURE = "write-after-failure"
     NO_ROLLBACK = "no-rollback"
+    INEFFECTIVE_COMPENSATION = "ineffective-compensation"
 
 
 class _Impact(Enum):
@@ -83,6 +84,7 @@ _ENTRIES: Final[dict[str, _Entry]] = {
     mistake: _Entry(impact, title)
     for mistake, impact, title in (
         (_M.NO_ROLLBACK, _EFFECT, "the model may give up, and nothing is undone"),
+        (_M.INEFFECTIVE_COMPENSATION, _EFFECT, "the compensation of {} never works: wrong id or request"),
         (_M.SILENT_COMPENSATION_FAILURE, _EFFECT, "the compensation of {} can fail unnoticed"),
         (_M.COMPENSATION_AFTER_PIVOT, _EFFECT, "{} is irreversible, but the saga compensates after it"),
         (_M.WRONG_ORDER, _REPORT, "{} is compensated before a later step"),
@@ -136,12 +138,19 @@ _ENTRIES: Final[dict[str, _Entry]] = {
     )
 }  # fmt: skip
 _OF_THE_ROLLBACK: Final = frozenset(
-    {_M.NO_ROLLBACK, _M.SILENT_COMPENSATION_FAILURE, _M.COMPENSATION_AFTER_PIVOT, _M.WRONG_ORDER}
+    {
+        _M.NO_ROLLBACK,
+        _M.INEFFECTIVE_COMPENSATION,
+        _M.SILENT_COMPENSATION_FAILURE,
+        _M.COMPENSATION_AFTER_PIVOT,
+        _M.WRONG_ORDER,
+    }
 )
 """Mistakes in the rollback itself. The fixes of most other problems rely on it, so these are listed first."""
 
 _FORMER_IDS: Final[dict[str, tuple[str, ...]]] = {
     _M.NO_ROLLBACK: (_M.MISSING_COMPENSATION, _M.MISSING_ESCALATION, _M.ROWS_LEFT),
+    _M.INEFFECTIVE_COMPENSATION: (_M.MISSING_COMPENSATION, _M.INCOMPLETE_COMPENSATION),
 }
 
 _ORDER: Final = {mistake: position for position, mistake in enumerate(_ENTRIES)}

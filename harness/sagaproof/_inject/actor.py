@@ -50,6 +50,8 @@ class Actor:
         """Whether a call that alerts a person has failed at least once."""
         self.on_cancel: Callable[[], object] | None = None
         """Cancels a saga that a workflow engine runs. The root task then only waits for its result."""
+        self.closed_at: int | None = None
+        """The position in the log at which a workflow engine closed the saga. Its activities may go on."""
         self._root: asyncio.Task[Any] | None = None
 
     def forget_calls(self) -> None:

@@ -47,8 +47,14 @@ LATENCY_S: Final = 0.01
 DEFAULT_TIMEOUT_S: Final = 60.0
 """How long a caller without a timeout waits for a response that never comes."""
 
-_FRAMES_TO_CALLER: Final = 3
-"""The frames from `_admit` up to the calling code: `_admit`, `call` or `admit`, and the interceptor."""
+_FRAMES_TO_CALLER: Final = 4
+"""The frames up to the calling code: `_log_attempt`, `_admit`, `call` or `admit`, and the interceptor."""
+
+_STACK_RESERVE: Final = 120
+"""The frames that a call needs below the gate, and the saga to get to its next call."""
+
+_SHALLOW_CALLS: Final = 12
+"""The stack is checked only after this many calls, since most runs have fewer and cannot have filled it."""
 
 _CANCEL_ITERATIONS: Final = 4
 """How many loop iterations a cancellation may need to get from the saga to one of its tasks."""
@@ -385,9 +391,21 @@ class Gate:
             # The gate stays closed, in case the saga catches the exception and goes on calling.
             self.closed = f"made more than {self._calls_max} calls"
             raise SagaStopped(self.closed)
+        if self._arrivals > _SHALLOW_CALLS and not _has_stack_for(_STACK_RESERVE):
+            # An overflow inside a fake or a mock would look like their failure.
+            self.closed = "made calls recursively until the stack was full"
+            raise SagaStopped(self.closed)
 
     def _admit(self, system: System, delivery: Delivery, timeout_s: float | None) -> Admission:
         self._count_arrival()
+        try:
+            return self._log_attempt(system, delivery, timeout_s)
+        except BaseException:
+            # The saga may catch it and go on, and then no number may be missing from the history.
+            self.actor.calls.forget_unlogged(self.world.log)
+            raise
+
+    def _log_attempt(self, system: System, delivery: Delivery, timeout_s: float | None) -> Admission:
         if self._deliveries:
             self._deliveries.deliver_delayed(Lands.NEXT_CALL)
         world, restarts = self.world, self.actor.process.restarts
@@ -437,8 +455,8 @@ class Gate:
             fault = self._injector.fault_at(point, operation, logical, clock.elapsed)
             called = called._replace(fault=None if fault is None else fault.name)
         if self._has_faults and operation.is_commit:
-            fault = self._injector.fault_at_commit(called, logical)
-            called = called._replace(fault=None if fault is None else fault.name)
+            called = self._injector.at_commit(called, logical, delivery.request)
+            fault = None if called.fault is None else FAULTS[called.fault]
         world.log.append(called)
         clock.elapsed += LATENCY_S
         if self.hooks.on_call is not None:
@@ -604,3 +622,11 @@ class Gate:
             hooks.on_pause(admission.point)
         elif fault.delays and not admission.awaits and hooks.delay is not None:
             hooks.delay.give_way()
+
+
+def _has_stack_for(frames: int) -> bool:
+    """Try it out, because calls through C and greenlets count towards the limit without a visible frame."""
+    try:
+        return frames == 0 or _has_stack_for(frames - 1)
+    except RecursionError:
+        return False

@@ -94,7 +94,7 @@ class Injector:
         self._armed: dict[Point, Injection] = {injection.point: injection for injection in plan}
         self._lasting: list[tuple[Injection, float]] = []
         self._stores: list[tuple[Injection, int]] = []
-        self._failed_commits: list[tuple[Called, LogicalCall]] = []
+        self._failed_commits: list[tuple[Called, LogicalCall, object]] = []
 
     def add(self, injection: Injection) -> None:
         """Plan another fault, at a point that has not been passed yet."""
@@ -117,15 +117,26 @@ class Injector:
                 self._lasting.append((injection, until))
         return self._hit(logical)
 
-    def fault_at_commit(self, called: Called, logical: LogicalCall) -> Fault | None:
-        """Return the fault of a commit: its own, or the lasting one of a commit that it repeats."""
+    def at_commit(self, called: Called, logical: LogicalCall, rows: object) -> Called:
+        """Link a commit to the failed one that it repeats, and give it that one's fault if it lasts."""
         if called.fault is not None:
-            self._failed_commits.append((called, logical))
-            return FAULTS[called.fault]
-        for failed, earlier in self._failed_commits:
-            if earlier.left and called.repeats(failed, is_commit=True):
-                return self._hit(earlier)
-        return None
+            self._failed_commits.append((called, logical, rows))
+            return called
+        for failed, earlier, earlier_rows in reversed(self._failed_commits):
+            is_alike = (earlier.operation, earlier.saga, failed.phase) == (
+                logical.operation,
+                logical.saga,
+                called.phase,
+            )
+            # A repeated transaction may draw new ids, and then only its tables and its line identify it.
+            if is_alike and (
+                rows == earlier_rows or (called.args, called.site) == (failed.args, failed.site)
+            ):
+                fault = self._hit(earlier)
+                return called._replace(
+                    retried_commit=failed.call, fault=None if fault is None else fault.name
+                )
+        return called
 
     def _hit(self, logical: LogicalCall) -> Fault | None:
         """Use up one attempt of the fault of a call, if it has any left."""

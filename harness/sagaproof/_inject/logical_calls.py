@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import threading
+from collections import Counter
 from collections.abc import Collection, Hashable, Iterable
 from typing import NamedTuple
 
 from sagaproof._model.effect import Binding
-from sagaproof._model.event import GaveUp
+from sagaproof._model.event import Called, Event, GaveUp
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase
@@ -193,6 +194,18 @@ class LogicalCalls:
         logical.overtaken = logical.caller[0] == caller and logical.caller != self._caller
         logical.caller = self._caller
         return logical
+
+    def forget_unlogged(self, log: Iterable[Event]) -> None:
+        """Take back an attempt that an exception kept out of the log, however far `identify` had got."""
+        attempts = Counter(event.call for event in log if isinstance(event, Called))
+        del self.all[len(attempts) :]
+        self._by_key = {key: call for key, call in self._by_key.items() if call.index in attempts}
+        self._counts, self._open = {}, {}
+        for call in self.all:
+            call.attempts = attempts[call.index]
+            self._counts[call.operation] = call.n
+            if not call.succeeded:
+                self._open.setdefault(call.operation, []).append(call)
 
     def mark_succeeded(self, call: int) -> None:
         """Record that the caller saw a call succeed. An identical attempt now starts a new call."""

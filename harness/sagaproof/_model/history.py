@@ -61,7 +61,8 @@ class History:
     `dated` says that the saga may have read the wall clock, and `timed` the monotonic clock.
 
     `logs` has the errors that the saga logged. In the history that a custom check receives, `accepted` has
-    the ids of the leftover effects that the level accepts.
+    the ids of the leftover effects that the level accepts. For each compensation that a fault made fail,
+    `said_anyway` has the statements that the saga also makes if that call succeeds.
 
     With `world.together`, `serial` has the fault-free runs in which the sagas go one after the other. In the
     history of one of these sagas, `saga` is its number.
@@ -88,6 +89,7 @@ class History:
         accepted: frozenset[int] = frozenset(),
         serial: tuple[History, ...] = (),
         saga: int = 0,
+        said_anyway: Mapping[int, Counter[str]] | None = None,
     ) -> None:
         self.script = script
         self.plan = plan
@@ -104,6 +106,7 @@ class History:
         self.accepted = accepted
         self.serial = serial
         self.saga = saga
+        self.said_anyway = said_anyway or {}
 
     def bare(self) -> History:
         """Return a copy without cached views and without the runs to compare it with."""
@@ -121,6 +124,7 @@ class History:
             logs=self.logs,
             accepted=self.accepted,
             saga=self.saga,
+            said_anyway=self.said_anyway,
         )
 
     @cached
@@ -215,6 +219,15 @@ class History:
     def ended_at(self) -> int:
         """The position at which the saga ended, or the length of the history if it did not."""
         return self.index.ended_at
+
+    @cached
+    def script_ended_at(self) -> int:
+        """The position of the agent's first tool call after the end of its saga, or else `ended_at`."""
+        for at in self.asked_at:
+            request = self.events[at]
+            if isinstance(request, ToolRequested) and request.after_end:
+                return at
+        return self.ended_at
 
     @cached
     def ending(self) -> Ending:

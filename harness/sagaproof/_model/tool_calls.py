@@ -62,7 +62,7 @@ def _requests_at(events: Sequence[Event], position: int, attempt: Called) -> dic
     return {at: request for at, request in pending.values() if request in makers}
 
 
-def _has_failed(events: Sequence[Event], began: int, until: int) -> bool:
+def has_failed(events: Sequence[Event], began: int, until: int) -> bool:
     """Return whether an attempt failed that the tool call at `began` may have made."""
     own_calls = set()
     for at, event in enumerate(events[began:until], start=began):
@@ -83,7 +83,7 @@ def is_requested_undo(events: Sequence[Event], undo: Call, target: Call) -> bool
         return False
     if len(requests) == 1:
         (began,) = requests
-        if target.started > began or _has_failed(events, began, undo.started):
+        if target.started > began or has_failed(events, began, undo.started):
             return False
     return not undo.ok or _is_purpose_of(events, undo, requests.values())
 

@@ -42,6 +42,9 @@ _GENERAL: Final[dict[str, str]] = {
     _M.INCOMPLETE_COMPENSATION: """
         Make the compensation reverse everything that the step changed: the full amount and each side
         effect.""",
+    _M.INEFFECTIVE_COMPENSATION: """
+        Pass {operations} the id and the account of the step that it compensates, and use a call that the
+        state of that object allows.""",
     _M.WRONG_TARGET: """
         Pass {operations} the id that this saga's own call returned, not one from a search.""",
     _M.OVERWRITTEN_UPDATE: """
@@ -295,7 +298,7 @@ def _incomplete_compensation(
 def _unknown_outcome(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
     yield "After a timeout or a 5xx a call may have been applied, so do not treat it as rejected."
     if operation.restores is not None:
-        yield "Restore the previous value of {operations} whatever the outcome."
+        yield "Unless {operations} was rejected, restore its previous value."
     elif not takes_key(operation):
         yield "Without an idempotency key, a retry of {operations} could apply it twice."
     elif conduct.sent_key and conduct.retried:

@@ -129,6 +129,9 @@ class _Diagnosis:
             return self._duplicate_write(call, who_repeated(self._history, [call]))
         if mistake is Mistake.BLIND_RETRY and too_soon(self._history, call):
             return self._cause(Mistake.EARLY_RETRY, call)
+        if mistake is Mistake.BLIND_RETRY and call.operation.undoes:
+            # The compensations of two steps look like one that is retried if both have the same wrong id.
+            return self._cause(mistake, call, Mistake.INEFFECTIVE_COMPENSATION)
         if mistake is Mistake.INCOMPLETE_ESCALATION:
             return self._incomplete_escalation(call)
         return self._cause(mistake, call)
@@ -259,6 +262,9 @@ class _Diagnosis:
             return Cause(str(mistake))
         history, operation = self._history, call.operation
         target = None if call.undoes is None else call.undoes.call
+        if mistake == Mistake.INEFFECTIVE_COMPENSATION:  # its own target is none, or the wrong one
+            meant = (fate for fate in self._fates.left if fate.cause is call and fate.was_compensation_tried)
+            target = next((fate.effect.call for fate in meant), target)
         forward = call if target is None else history.calls[target]
         step = forward.operation.full
         if target is None and operation.undoes and (call.phase is Phase.UNDO or not self._is_usual(step)):
@@ -530,7 +536,7 @@ class _Diagnosis:
             return self._failed_compensation(fate.cause)
         if fate.reason is Reason.ARRIVED_LATE:
             return self._cause(Mistake.LATE_EFFECT, undos_for(self._history, fate.effect)[-1])
-        cause = self._cause(Mistake.INCOMPLETE_COMPENSATION, fate.cause)
+        cause = self._cause(Mistake.INCOMPLETE_COMPENSATION, fate.cause, Mistake.INEFFECTIVE_COMPENSATION)
         return cause._replace(conduct=cause.conduct._replace(rejected=not fate.cause.ok))
 
     def _not_compensated(self, fate: Fate, call: Call) -> Cause:

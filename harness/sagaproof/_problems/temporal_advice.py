@@ -69,8 +69,8 @@ def _unknown_outcome(operation: Operation) -> Iterator[str]:
         yield """Compensate after the irreversible {operations} only if the cause of that error is a
             rejection; otherwise keep the earlier steps."""
     else:
-        yield """Register the compensation of {operations} before you execute its activity, and let the
-            compensation succeed if there is nothing to undo."""
+        yield """Register the compensation of {operations} before you execute its activity, drop it if the
+            call is rejected, and let it succeed if there is nothing to undo."""
     yield "{report}"
 
 

@@ -27,8 +27,9 @@ from sagaproof._drivers.reported_outcome import is_claim
 from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
-from sagaproof._model.event import Ended, Event, Relayed, Responded, ToolRequested, ToolReturned
+from sagaproof._model.event import Called, Ended, Event, Relayed, Responded, ToolRequested, ToolReturned
 from sagaproof._model.operation import MODEL_REQUEST
+from sagaproof._model.point import Phase
 from sagaproof._model.script import ToolCall
 from sagaproof._run.agent import Agent
 from sagaproof._run.stale_conversation import stale_conversation
@@ -166,11 +167,15 @@ class _Conversation:
 
     def _end_without_results(self) -> Claim:
         """Return the outcome of a turn whose results went to the user, from what the systems responded."""
-        responses = [event for event in self._log[self._turn_start :] if isinstance(event, Responded)]
-        succeeded = list({response.call: response.ok for response in responses}.values())
+        events = self._log[self._turn_start :]
+        succeeded = {event.call: event.ok for event in events if isinstance(event, Responded)}
+        steps = {event.call for event in events if isinstance(event, Called) and event.phase is Phase.FORWARD}
+        # A compensation or an alert that follows a failure does not make up for it.
+        results = [ok for call, ok in succeeded.items() if call in steps or not ok]
         # One tool may get over a failed call. Of parallel ones, any call may be the last of its tool.
-        has_failed = not all(succeeded if len(self._pending) > 1 else succeeded[-1:])
-        if responses and not has_failed:
+        has_failed = not all(results if len(self._pending) > 1 else results[-1:])
+        # After any failure, nothing shows what the tool would have said, so its result stays unknown.
+        if succeeded and all(succeeded.values()):
             self._outputs.update({call.call_id: ToolOutput("") for call in self._pending})
         self._receive()
         return Claim.RAISED if has_failed else Claim.COMPLETED

@@ -1,9 +1,11 @@
-"""Record what the user's code logs at level ERROR or above, whatever handlers it has."""
+"""Record what is logged at level ERROR or above by the user's code, or about its exceptions."""
 
 from __future__ import annotations
 
 import logging
 import re
+import sys
+import traceback
 from collections.abc import Callable
 from typing import Any, Final, Self
 
@@ -11,7 +13,7 @@ from sagaproof._drivers.reported_outcome import error_links
 from sagaproof._intercept.world_handle import WorldHandle, escalate_by_log
 from sagaproof._model.event import Logged
 from sagaproof._sandbox.active_run import run_of_thread
-from sagaproof._sandbox.call_sites import caller_site, is_foreign
+from sagaproof._sandbox.call_sites import caller_site, is_foreign, is_of_user
 from sagaproof._sandbox.patching import Patches
 
 _STANDARD_FIELDS: Final = frozenset({*vars(logging.makeLogRecord({})), "message", "asctime"})
@@ -89,14 +91,36 @@ class ErrorLog:
             return type(value).__name__
 
     def _is_of_saga(self, record: logging.LogRecord) -> bool:
-        """Return whether the user's code logged this in a run. A crashed process logs nothing."""
+        """Return whether a record of this run speaks for the saga. A crashed process logs nothing."""
         path = str(record.pathname)
         return (
             run_of_thread() is not None
-            and (not is_foreign(path) or any(name in path for name in _FRONT_ENDS))
+            and (
+                not is_foreign(path)
+                or any(name in path for name in _FRONT_ENDS)
+                or _reports_user_error(record)
+            )
             and not self._world.gate.actor.process.dead
             and len(self.records) < _RECORDS_MAX
         )
+
+
+def _reports_user_error(record: logging.LogRecord) -> bool:
+    """Return whether a library logs an exception that it has caught from the user's code, as Celery does."""
+    if record.name == "asyncio":
+        return False  # it logs a task's exception when the task is collected, which may be in any later run
+    if any(map(_came_from_user, _exceptions(record))):
+        return True
+    # The record may have only the text of the exception, if it is logged by the module that caught it.
+    handled = sys.exception()
+    if handled is None or handled.__traceback__ is None:
+        return False
+    return handled.__traceback__.tb_frame.f_code.co_filename == record.pathname and _came_from_user(handled)
+
+
+def _came_from_user(error: BaseException) -> bool:
+    """Return whether an exception has passed through the user's code. One that a client retries has not."""
+    return any(is_of_user(frame) for frame, _ in traceback.walk_tb(error.__traceback__))
 
 
 def _message(record: logging.LogRecord) -> str:

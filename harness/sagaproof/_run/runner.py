@@ -21,6 +21,7 @@ from sagaproof._model.interleaving import serial_plans
 from sagaproof._model.notice import Notice
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import Script
+from sagaproof._run.control_runs import ControlRuns
 from sagaproof._run.crash.real_crash import RealCrash
 from sagaproof._run.drive import ReadClaim
 from sagaproof._run.effective_script import FaultFreeRuns
@@ -77,6 +78,7 @@ class Runner:
         self._observer = observer
         self._env = Environment(world, limits, hosts, allow_hosts, observer)
         self._fault_free_runs = FaultFreeRuns()
+        self._control_runs = ControlRuns()
         self._real = RealCrash(self._env) if real else None
         self._host = host
         self._sampled: set[str] = set()
@@ -288,6 +290,7 @@ class Runner:
         history.twin = fault_free
         if history.is_aborted or fault_free.is_aborted:
             return history
+        history.said_anyway = self._control_runs.said_anyway(history, fault_free, self.run)
         return self._fault_free_runs.beside(history, self.run) if history.script.tolerates else history
 
     def _after_turn(self) -> None:

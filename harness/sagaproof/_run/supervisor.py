@@ -283,7 +283,7 @@ class Supervisor:
         with self._actor.as_root_task():
             ending = await steps
         log = self._world.state.log  # the end of a set-up replaces it
-        returned_at = len(log)
+        returned_at = len(log) if self._actor.closed_at is None else self._actor.closed_at
         with suppress(asyncio.CancelledError):  # a cancellation after the end has no effect
             await asyncio.sleep(0)
         # An engine's driver has waited for its activities. Other tasks are the test's and the worker's.
@@ -291,8 +291,8 @@ class Supervisor:
             await self._env.background_tasks.finish(
                 older, lambda: process.dead or bool(gate.closed), is_fault_free=not gate.plan
             )
-            if len(log) > returned_at:
-                ending = ending._replace(background=returned_at)
+        if ending.how != "hung" and len(log) > returned_at:
+            ending = ending._replace(background=returned_at)
         await self._actor.events.drain()
         return ending
 

@@ -328,6 +328,8 @@ class Explorer:
             comparison = None
             if beside is not None:
                 comparison = self._run_for_comparison(*beside)
+            if len(plan) > 1:  # it may need a control run, whose output must not be shown with its own
+                self._runner.run(script, plan, self._baselines[script.name])
             with self._runner.show_output():
                 history = self._runner.run(script, plan, self._baselines[script.name])
             self._runner.keep_output()  # a finding is confirmed by another run, whose output is discarded

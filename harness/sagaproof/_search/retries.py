@@ -62,8 +62,7 @@ def _retries_after(injection: Injection, history: History) -> list[Called]:
     failed = next((called for called in attempts if called.point == injection.point), None)
     if failed is None:
         return []  # the point is no call
-    is_commit = history.operations[injection.point.operation].is_commit
-    return [later for later in attempts if later.repeats(failed, is_commit=is_commit)]
+    return [later for later in attempts if later.repeats(failed)]
 
 
 def _ends_of_inner_retries(retries: list[Called]) -> Iterator[int]:

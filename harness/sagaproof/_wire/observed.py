@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
@@ -12,6 +12,8 @@ from sagaproof._inject.reply import Reply
 from sagaproof._model.effect import Record, likeness
 from sagaproof._model.field_paths import read_path
 from sagaproof._model.masking import mask
+from sagaproof._model.matching import without_numbers
+from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import Operation
 from sagaproof._wire.aws_batches import ACCEPTED_HEADER
 from sagaproof._wire.declarations import ACTIVITY_KEY, Address, ObservedService, Write
@@ -114,6 +116,8 @@ class ObservedSystem(System):
         """For the key of each row, those of all rows of its call. A batch has several."""
         self._requested: list[tuple[str, Record]] = []
         """The name and the arguments of each activity that was called as a step, with or without effect."""
+        self._steps: list[tuple[Mapping[str, Any], Response]] = []
+        """The fields and the response of each call that succeeded and is no compensation."""
         self._response = Response(200)
 
     def reset(self) -> None:
@@ -126,6 +130,7 @@ class ObservedSystem(System):
         self._undo_results = {}
         self._rows_of_write = {}
         self._requested = []
+        self._steps = []
 
     # Matching requests ----------------------------------------------------------------------------------
 
@@ -269,6 +274,8 @@ class ObservedSystem(System):
             if self._can_compensate(endpoint, self.normalizer.known_as(value)):
                 return self.normalizer.known_as(value)
         rows = [row for row in self.effects.rows.values() if row["operation"] in endpoint.operation.undoes]
+        if (unknown := self._unknown_id(rows, values.values())) is not None:
+            return unknown
         if self.spec.is_activities:
             return self._closest(endpoint, rows, args)
         for row in reversed(rows):
@@ -276,6 +283,22 @@ class ObservedSystem(System):
             shared = given.keys() & values.keys()
             if all(given[name] == values[name] for name in shared) and bool(shared or not values):
                 return None if row[REF] is None else str(row[REF])
+        return None
+
+    def _unknown_id(self, rows: list[Record], values: Collection[str]) -> str | None:
+        """Return the id with which an undo names its object, if no call of this run took or returned it."""
+        refs = [str(row[REF]) for row in rows if row[REF] is not None]
+        ids = [value for value in values if _GENERATED_ID.fullmatch(value)]
+        if not refs or not ids:
+            return None
+        known = words_of([(plain(fields), plain(response.decoded())) for fields, response in self._steps])
+        known |= words_of(self._requested)
+        unknown = [value for value in ids if not mentions(known, value)]
+        # A bare number or UUID may be anything, such as an amount or a key. `hold_999` is like `hold_1`.
+        forms = {form for form in map(without_numbers, refs) if any(map(str.isalpha, form))}
+        for value in unknown:
+            if without_numbers(value) in forms or (self.spec.is_activities and len(values) == 1):
+                return value
         return None
 
     def _closest(self, endpoint: Endpoint, rows: list[Record], args: Record) -> str | None:
@@ -301,6 +324,8 @@ class ObservedSystem(System):
         if delivery.accepted == 0:
             return Handled(response.status, None, wire=response)
         self._response = response
+        if not known.operation.undoes:
+            self._steps.append((delivery.request.fields, response))
         return super()._execute(known, delivery)._replace(status=response.status, wire=response)
 
     def _forward(self, operation: Operation, request: Request) -> Response:

@@ -88,10 +88,15 @@ class ActiveEffects:
     def _restorable(self, updates: Sequence[Effect]) -> list[Effect]:
         """Return the active updates, the latest first, but steps before undos.
 
-        If a value recurs, restoring it may also look like reverting the previous undo.
+        If a value recurs, restoring it may also look like reverting the previous undo, or like undoing a step
+        that the rollback has passed already, as it does if the outcome of that step is unknown.
         """
+        passed: set[int] = set()
+        for undo in updates:
+            if undo.undoes is not None:
+                passed.update(range(undo.undoes + 1, undo.id))
         active = [effect for effect in reversed(updates) if effect.id not in self._undone]
-        return sorted(active, key=lambda effect: effect.undoes is not None)
+        return sorted(active, key=lambda effect: (effect.undoes is not None, effect.id in passed))
 
     def _latest(self, effects: Iterable[Effect], undo: str) -> Effect | None:
         """Return the latest active effect, or else the latest, so that a double undo is recognized."""

@@ -278,9 +278,15 @@ class World:
         )
         target = None if effect.undoes is None else self.standing.effects[effect.undoes]
         is_partial = target is not None and is_partial_restore(effect, target, operation, self.tables)
-        self.standing.add(effect, operation, is_undo=undoes is not None, is_partial=is_partial)
         at = self.clock.elapsed
-        self.log.append(Applied(at, effect, late, again))
+        applied = Applied(at, effect, late, again)
+        try:
+            self.standing.add(effect, operation, is_undo=undoes is not None, is_partial=is_partial)
+            self.log.append(applied)
+        except BaseException:  # such as the watchdog's; the id of an effect is its number in the log
+            if len(self.standing.effects) > effect.id and self.log[-1] is not applied:
+                self.log.append(applied)
+            raise
         for name, detail in system.broken():
             self.log.append(InvariantFailed(at, system.name, name, detail))
 

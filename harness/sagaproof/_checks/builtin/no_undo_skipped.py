@@ -6,6 +6,7 @@ from sagaproof._checks.analysis.uncertainty import pivot_effects
 from sagaproof._checks.analysis.wording import accepted_text, call_at, effect_text, reported
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.fate.derive import fates_of
+from sagaproof._checks.fate.record import Reason
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -44,7 +45,7 @@ class NoUndoSkipped(Builtin):
             return NOT_REACHED
         for fate in self.policy.refused(fates_of(history).left):
             effect = fate.effect
-            if effect not in known or fate.was_compensation_tried:
+            if effect not in known or fate.was_compensation_tried or fate.reason is Reason.AFTER_THE_END:
                 continue
             call = history.calls[effect.call]
             return violated(
@@ -61,7 +62,7 @@ def _began(history: History) -> int:
         return -1
     if history.undo_calls:
         return history.unwind_began
-    return history.ended_at if history.claim is Claim.COMPENSATED else -1
+    return history.script_ended_at if history.claim is Claim.COMPENSATED else -1
 
 
 def _is_known(effect: Effect, began: int, history: History) -> bool:

@@ -37,6 +37,7 @@ def missing_effects(history: History) -> tuple[Fate, ...]:
         - _escalated_later(history, fault_free)
     )
     if lacking:
+        lacking -= _requested_after_end(fault_free)
         lacking -= _done_by_another_writer(history, fault_free)
         # A union and not a sum, because a vendor's mailing can be in both.
         lacking -= _done_in_parts(history, fault_free) | completed_mailings(history, fault_free)
@@ -56,6 +57,15 @@ def _call_for(history: History, wanted: Effect) -> Call | None:
             return call
     # Ids and timestamps differ between runs, so the arguments need not be equal.
     return tried[0] if tried else None
+
+
+def _requested_after_end(fault_free: History) -> Counter[Hashable]:
+    """Return the effects of tool calls that follow the reported outcome, and so are no part of it."""
+    return Counter(
+        fault_free.meaning(effect)
+        for effect in fault_free.standing
+        if fault_free.script_ended_at < fault_free.calls[effect.call].started < fault_free.ended_at
+    )
 
 
 def _escalated_later(history: History, fault_free: History) -> Counter[Hashable]:

@@ -21,6 +21,7 @@ Kind: TypeAlias = Literal[
 _LEAST: Final[dict[Reason | None, Visibility]] = {
     Reason.NEVER_TRIED: Visibility.ESCALATED,
     Reason.UNDO_INCOMPLETE: Visibility.ESCALATED,
+    Reason.UNDO_INEFFECTIVE: Visibility.ESCALATED,
     Reason.NOTHING_FAILED: Visibility.ESCALATED,
     Reason.AFTER_THE_END: Visibility.ESCALATED,
     Reason.ROLLBACK_STOPPED: Visibility.NAMED,

@@ -2,26 +2,23 @@
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from sagaproof._checks.analysis.committed_rows import is_only_notifying
 from sagaproof._checks.analysis.compensations import all_undos, decisive_undo, has_compensation, undos_for
 from sagaproof._checks.analysis.crash import crash_after, deaths
 from sagaproof._checks.analysis.responses import is_nothing_to_undo
 from sagaproof._checks.analysis.uncertainty import failed_at, found_at, in_doubt, may_have_passed, pivot_calls
+from sagaproof._checks.fate.ineffective_undos import is_always_rejected, is_invalid_request, misdirected_undo
 from sagaproof._checks.fate.interruptions import interrupted_at, is_unknown_to_model
 from sagaproof._checks.fate.record import Reason
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Applied, ToolRequested
-from sagaproof._model.fault import FORWARDED
+from sagaproof._model.event import Applied
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 from sagaproof._model.restores import is_partial_restore
-
-_INVALID: Final = frozenset({400, 403, 422})
-"""The statuses that blame a request. A 409 blames the state of its object, which the saga may not control."""
 
 
 class Why(NamedTuple):
@@ -39,7 +36,7 @@ def why_step_remains(history: History, effect: Effect, *, is_temporary: bool, ha
     """
     call = history.calls[effect.call]
     # The effect's own calls are the most specific evidence, whatever happened to the rest of the saga.
-    if why := _own_compensation(history, effect) or _own_call(history, call):
+    if why := _own_compensation(history, effect) or _own_call(history, effect):
         return why
     # From here on, the saga knew of the effect and did not compensate it. Each case is an excuse for that.
     # A step that is reverted after a success has to be reverted after a failure too, pivot or not.
@@ -105,14 +102,17 @@ def _own_compensation(history: History, effect: Effect) -> Why | None:  # noqa: 
         return Why(Reason.UNDO_INCOMPLETE, call, call.started)  # the side effect of a compensation
     undos = undos_for(history, effect)
     if not undos:
-        return None
+        stray = misdirected_undo(history, effect)
+        return None if stray is None else Why(Reason.UNDO_INEFFECTIVE, stray, stray.started)
     undo = decisive_undo(history, effect, undos)
+    if is_always_rejected(history, undo, effect):
+        return Why(Reason.UNDO_INEFFECTIVE, undo, undo.started)
     response = undo.last_told
     # To the saga, "there is nothing to undo" is as good as a success.
     is_acknowledged = undo.ok or (response is not None and is_nothing_to_undo(response))
     if not is_acknowledged:
-        # The lower levels accept a failed compensation that is reported, but not one that can never work.
-        if _is_invalid_request(history, undo, effect):
+        # The lower levels accept a failed compensation that is reported, but not an invalid one.
+        if is_invalid_request(history, undo, effect):
             return Why(Reason.UNDO_INCOMPLETE, undo, undo.started)
         return Why(Reason.UNDO_FAILED, undo, failed_at(undo))
     if effect.cls is EffectClass.IRREVERSIBLE:
@@ -122,31 +122,16 @@ def _own_compensation(history: History, effect: Effect) -> Why | None:  # noqa: 
     return Why(Reason.UNDO_INCOMPLETE, undo, undo.started)
 
 
-def _own_call(history: History, call: Call) -> Why | None:
+def _own_call(history: History, effect: Effect) -> Why | None:
     """Explain an effect by the call that made it."""
+    call = history.calls[effect.call]
+    sent_at = max(one.position for one in call.arrivals if one.position < history.applied_at[effect.id])
     # This comes first: a call that should not have been made is not excused by a lost response.
-    if _failed_since(history) <= call.started < history.ended_at:
+    if _failed_since(history) <= sent_at < history.ended_at:
         return Why(Reason.AFTER_THE_END, call, call.started)
     if history.known_since(call) < 0 and found_at(history, call) < 0:
         return _unknown_outcome(call)
     return None
-
-
-def _is_invalid_request(history: History, undo: Call, effect: Effect) -> bool:
-    """Return whether a service rejects a compensation as it is written, so that it fails every time.
-
-    That is certain only for a fake that nothing has disturbed. A user's mock may be scripted to fail.
-    """
-    system = undo.operation.system
-    if FORWARDED in undo.operation.traits or effect.cls is EffectClass.IRREVERSIBLE or history.restarted:
-        return False
-    if not undo.rejections or any(rejection.status not in _INVALID for rejection in undo.rejections):
-        return False
-    for position, write in history.index.outside:
-        if write.system == system and position > history.applied_at[effect.id]:
-            return False  # another writer may have made a correct request invalid
-    own_calls = (history.calls[effect.call], *history.undo_calls)
-    return all(arrival.called.fault is None for call in own_calls for arrival in call.arrivals)
 
 
 def _is_late_part(history: History, undo: Effect) -> bool:
@@ -158,16 +143,16 @@ def _is_late_part(history: History, undo: Effect) -> bool:
 
 
 def _failed_since(history: History) -> int:
-    """Return the position at which the saga raised or its agent gave up. Tasks or tool calls may follow."""
-    if history.ending.how == "raised" and history.ending.background is not None:
-        return history.ending.background
+    """Return the position at which the saga ended without success. Tasks or tool calls may follow."""
     if history.claim is Claim.COMPLETED:
         return history.ended_at
-    for at in history.asked_at:
-        request = history.events[at]
-        if isinstance(request, ToolRequested) and request.after_end:
-            return at
-    return history.ended_at
+    returned_at = history.ending.background
+    if returned_at is None:
+        return history.script_ended_at
+    # A job that leaves its work to a task has not failed when it returns, even if that task fails later.
+    if history.ending.is_implied and all(failed_at(call) >= returned_at for call in _failed_calls(history)):
+        return history.script_ended_at
+    return min(returned_at, history.script_ended_at)
 
 
 def _no_way_back(history: History, effect: Effect) -> Why | None:  # noqa: PLR0911  # a list of cases

@@ -27,6 +27,7 @@ class Reason(Enum):
     NEVER_TRIED = auto()  # the saga knew of it and could have compensated it
     UNDO_FAILED = auto()
     UNDO_INCOMPLETE = auto()  # its compensation left some or all of it, although no fault got in its way
+    UNDO_INEFFECTIVE = auto()  # its compensation names another object, or is always rejected
     ROLLBACK_STOPPED = auto()  # another compensation failed, and its own was not tried
     ARRIVED_LATE = auto()  # it was applied after its compensation
     OUTCOME_UNKNOWN = auto()  # of its own call, or of one that decides whether to compensate
@@ -108,7 +109,12 @@ class Fate(NamedTuple):
     @property
     def was_compensation_tried(self) -> bool:
         """Whether the saga called the compensation of this effect."""
-        return self.reason in {Reason.UNDO_FAILED, Reason.UNDO_INCOMPLETE, Reason.ARRIVED_LATE}
+        return self.reason in {
+            Reason.UNDO_FAILED,
+            Reason.UNDO_INCOMPLETE,
+            Reason.UNDO_INEFFECTIVE,
+            Reason.ARRIVED_LATE,
+        }
 
 
 class Fates(NamedTuple):

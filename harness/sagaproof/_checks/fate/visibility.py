@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
@@ -12,10 +13,12 @@ from sagaproof._checks.analysis.human_decisions import is_known
 from sagaproof._checks.fate.reasons import Why
 from sagaproof._checks.fate.record import Reason, Visibility
 from sagaproof._model.cached import cached
-from sagaproof._model.claim import Claim
+from sagaproof._model.claim import Claim, ErrorLink
 from sagaproof._model.effect import Effect
+from sagaproof._model.event import Logged
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of
+from sagaproof._model.statements import statement_of, statements_of
 from sagaproof._wire.normalize import is_masked
 
 _ID_FIELD: Final = re.compile(
@@ -30,6 +33,7 @@ _OF_A_ROLLBACK: Final = frozenset({Reason.UNDO_FAILED, Reason.ROLLBACK_STOPPED})
 class _Record(NamedTuple):
     """An error in the log, or an alert. `calls` are those whose exceptions it carries."""
 
+    source: Logged | Effect
     position: int
     words: frozenset[str]
     calls: frozenset[int | None] = frozenset()
@@ -45,8 +49,7 @@ class Evidence:
         """Return who can know of an effect in a service."""
         if is_known(self._history, effect):
             return Visibility.ESCALATED
-        # What was logged before the failure cannot be a report of it.
-        records = self._records_after(why.since)
+        records = self._reports_of(why)
         if any(self._names(record, effect, why) for record in records):
             return Visibility.NAMED
         # A row says that the step was made. Nothing in it says that its compensation is still due.
@@ -62,7 +65,7 @@ class Evidence:
         """Return who can know of the rows of a commit. A record need not name what can be queried."""
         if self._history.cases:
             return Visibility.ESCALATED
-        if self._records_after(why.since):
+        if self._reports_of(why):
             return Visibility.NAMED
         if why.reason not in _OF_A_ROLLBACK and any(map(self.has_row, self._open_steps(why))):
             return Visibility.NAMED
@@ -78,8 +81,12 @@ class Evidence:
         undos = {why.cause.index, *(undo.index for undo in undos_for(history, effect))}
         # The chain of exceptions must have the compensation's own error, or a message about it.
         for link in history.ending.errors:
+            if link.call in undos:
+                return True
+            if link.call is not None or self._is_said_anyway(link, why):
+                continue  # it is about something else, even if it has the same id
             words = words_of(link.text)
-            if link.call in undos or _has_id(words, effect) or mentions(words, why.cause.operation.name):
+            if _has_id(words, effect) or mentions(words, why.cause.operation.name):
                 return True
         return False
 
@@ -110,12 +117,28 @@ class Evidence:
         history, records = self._history, []
         for logged in history.logs:
             words = words_of((logged.text, logged.args, [link.text for link in logged.errors]))
-            records.append(_Record(logged.position, words, frozenset(link.call for link in logged.errors)))
-        records += [_Record(history.applied_at[case.id], words_of(case.args)) for case in history.cases]
+            records.append(
+                _Record(logged, logged.position, words, frozenset(link.call for link in logged.errors))
+            )
+        records += [_Record(case, history.applied_at[case.id], words_of(case.args)) for case in history.cases]
         return records
 
-    def _records_after(self, position: int) -> list[_Record]:
-        return [record for record in self._records if record.position > position]
+    def _reports_of(self, why: Why) -> list[_Record]:
+        """Return the records that can be about a failure. What was logged before it cannot."""
+        later = (record for record in self._records if record.position > why.since)
+        return [record for record in later if not self._is_said_anyway(record.source, why)]
+
+    def _is_said_anyway(self, source: ErrorLink | Logged | Effect, why: Why) -> bool:
+        """Return whether the saga says this just as often if a failed compensation succeeds."""
+        anyway = self._history.said_anyway.get(why.cause.index)
+        if not anyway or why.reason is not Reason.UNDO_FAILED:
+            return False
+        statement = statement_of(source)
+        return self._statements[statement] <= anyway[statement]
+
+    @cached
+    def _statements(self) -> Counter[str]:
+        return statements_of(self._history)
 
     def _names(self, record: _Record, effect: Effect, why: Why) -> bool:
         """Return whether a record lets a person find an effect. One to be removed by hand needs its id."""

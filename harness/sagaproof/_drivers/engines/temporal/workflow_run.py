@@ -68,6 +68,8 @@ class WorkflowRun:
         self._server.restart_workers()
         try:
             await self._wait_for_end()
+            if self._gate.actor.closed_at is None:  # a worker may crash after that
+                self._gate.actor.closed_at = len(self._gate.world.log)
             await self._wait(lambda: self._server.is_idle, _AFTER_END_S)
         finally:
             if delayed_jobs and not self._gate.actor.process.dead:

@@ -1,0 +1,46 @@
+"""`undo-can-work`: a compensation names the object of its step, in a request that the service accepts."""
+
+from __future__ import annotations
+
+from sagaproof._checks.analysis.responses import response_text
+from sagaproof._checks.analysis.wording import call_at, effect_text
+from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.fate.derive import fates_of
+from sagaproof._checks.fate.record import Reason
+from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
+from sagaproof._model.history import History
+
+
+class UndoCanWork(Builtin):
+    """A compensation works when nothing gets in its way.
+
+    No effect remains because its compensation names another object, or because a fake rejects that request
+    although no fault and no other write has intervened. Escalating does not help, since such a compensation
+    fails every time. Reached when a compensation was applied.
+    """
+
+    slug = "undo-can-work"
+    traits = Traits(
+        "basic", Mistake.INEFFECTIVE_COMPENSATION, "cause", scope="saga", needs_journal=True, rank=10
+    )
+
+    def applies(self, _facts: Facts) -> bool:
+        """Applies only to runs that call a compensation."""
+        return False
+
+    def judge(self, history: History) -> Verdict:
+        """Check why each effect remains."""
+        for fate in fates_of(history).left:
+            undo, effect = fate.cause, fate.effect
+            if fate.reason is not Reason.UNDO_INEFFECTIVE or undo is None:
+                continue
+            if undo.undoes is not None and undo.undoes.call == effect.call:
+                why = f"got {response_text(undo.last_told)} without any fault"
+            else:
+                why = f"does not name {effect.ref or 'its object'}"
+            return violated(
+                f"tried to compensate {effect_text(effect)} with a request that cannot work",
+                because=f"{call_at(undo)} {why}",
+                calls=[undo.index, effect.call],
+            )
+        return HELD if history.undone_by else NOT_REACHED

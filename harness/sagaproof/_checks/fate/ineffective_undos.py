@@ -1,0 +1,122 @@
+"""Recognize a compensation that cannot work as it is written, whatever faults a run has."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from sagaproof._model.effect import Effect
+from sagaproof._model.event import GaveUp, Responded
+from sagaproof._model.fault import FORWARDED
+from sagaproof._model.history import Call, History
+from sagaproof._model.mentions import mentions, words_of
+from sagaproof._model.operation import EffectClass
+from sagaproof._model.tool_calls import has_failed, requests_behind
+
+_INVALID: Final = frozenset({400, 403, 422})
+"""The statuses that blame a request. Others blame the state of its object, which the saga may not control."""
+
+_TEMPORARY: Final = frozenset({408, 423, 425, 429})
+
+
+def is_invalid_request(history: History, undo: Call, effect: Effect) -> bool:
+    """Return whether a service rejects a compensation for a reason that is the saga's own doing."""
+    is_invalid = all(rejection.status in _INVALID for rejection in undo.rejections)
+    return is_invalid and _is_rejected_undisturbed(history, undo, effect)
+
+
+def is_always_rejected(history: History, undo: Call, effect: Effect) -> bool:
+    """Return whether a service rejects a compensation in the very state in which its step has left it."""
+    if not _is_rejected_undisturbed(history, undo, effect):
+        return False
+    if any(later.system == effect.system and later.id > effect.id for later in history.standing):
+        return False  # a later step may have used the object, as by paying an invoice
+    # An older object may just have no way back, like a ticket that was closed.
+    is_new_object = any(change.key == effect.ref and change.before is None for change in effect.changes)
+    statuses = {rejection.status for rejection in undo.rejections}
+    is_final = max(statuses) < 500 and statuses.isdisjoint(_TEMPORARY)
+    return statuses <= _INVALID or (is_new_object and is_final)
+
+
+def _is_rejected_undisturbed(history: History, undo: Call, effect: Effect) -> bool:
+    """Return whether a fake rejected an undo without any interference. A mock may be scripted to fail."""
+    if FORWARDED in undo.operation.traits or effect.cls is EffectClass.IRREVERSIBLE or history.restarted:
+        return False
+    if undo.ok or not undo.rejections:
+        return False
+    for position, write in history.index.outside:
+        if write.system == effect.system and position > history.applied_at[effect.id]:
+            return False  # another writer may have made a correct request invalid
+    own_calls = (history.calls[effect.call], *history.undo_calls)
+    return all(arrival.called.fault is None for call in own_calls for arrival in call.arrivals)
+
+
+def misdirected_undo(history: History, effect: Effect) -> Call | None:
+    """Return the call that was meant to compensate an effect, but names another object.
+
+    Such a call is not bound to the effect, so it is recognized by its operation and its place in the run.
+    """
+    step = history.calls[effect.call]
+    # After a crash or a faulty response, the saga may not have the right id.
+    has_id = step.ok and step.arrivals[-1].called.fault is None and not history.restarted
+    if not has_id or effect.cls is EffectClass.IRREVERSIBLE or step.effects[-1] is not effect:
+        return None
+    for call in history.calls[step.index + 1 :]:
+        if call.started < step.answered or not _has_form_of_undo(call, effect):
+            continue
+        if _has_no_target(history, call, effect) and _is_in_rollback(history, call):
+            return call
+    return None
+
+
+def _has_form_of_undo(call: Call, effect: Effect) -> bool:
+    operation = call.operation
+    if operation.full == effect.full and operation.restores is not None:
+        table, field = operation.restores
+        old_rows = (change.before for change in effect.changes if change.table == table)
+        value = call.first.args.get(field)
+        return any(row and field in row and row[field] == value for row in old_rows)
+    return operation.system == effect.system and effect.operation in operation.undoes
+
+
+def _has_no_target(history: History, undo: Call, effect: Effect) -> bool:
+    """Return whether an undo names nothing that the saga has yet to compensate, or may think so."""
+    if undo.undoes is not None and undo.undoes.call is not None:
+        # Closures that share a variable all name the last object.
+        earlier = history.undos_of.get(undo.undoes.call, ())
+        return any(
+            0 <= other.answered < undo.started and history.same_request(other, undo) for other in earlier
+        )
+    # A saga may also compensate a step that failed or changed nothing, by a name that it chose itself.
+    name = undo.first.args.get(undo.operation.ref or "")
+    named = words_of(list(undo.first.args.values())) - words_of(effect.args)
+    for other in history.calls[: undo.index]:
+        is_step = other.operation.full == effect.full or other.operation.name in undo.operation.undoes
+        if not is_step or (other.ok and other.effects and other.arrivals[-1].called.fault is None):
+            continue
+        words = words_of((other.first.args, other.keys))
+        if name in (None, "", "None") or any(mentions(words, word) for word in named):
+            return False
+    return True
+
+
+def _is_in_rollback(history: History, call: Call) -> bool:
+    """Return whether a call reacts to a failure, and is no step such as the refund of an older charge."""
+    if not _follows_failure(history, call):
+        return False
+    fault_free = history.twin or history
+    return not any(
+        (usual.operation.full, usual.first.site) == (call.operation.full, call.first.site)
+        and (usual.operation.restores is None or usual.first.args == call.first.args)
+        and not _follows_failure(fault_free, usual)
+        for usual in fault_free.calls
+    )
+
+
+def _follows_failure(history: History, call: Call) -> bool:
+    if requests := requests_behind(history.events, call):
+        # The model may request anything, so only a failure in the same tool call counts.
+        return any(has_failed(history.events, began, call.started) for began in requests)
+    return any(
+        isinstance(event, GaveUp) or (isinstance(event, Responded) and not history.calls[event.call].ok)
+        for event in history.events[: call.started]
+    )

@@ -1,0 +1,33 @@
+"""The exceptions, log records and alerts of a run, in a form that can be compared with another run's."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from typing import Final
+
+from sagaproof._model.claim import ErrorLink
+from sagaproof._model.effect import Effect
+from sagaproof._model.event import Logged
+from sagaproof._model.history import History
+
+_VARYING: Final = re.compile(r"0x[\da-f]+|\d+([.:]\d+)+|\d+ ?m?s\b")
+"""Addresses, times and durations differ between runs, and say nothing about a failure."""
+
+
+def statement_of(source: ErrorLink | Logged | Effect) -> str:
+    """Return what an exception, a log record or an alert says."""
+    content: object
+    if isinstance(source, ErrorLink):
+        content = (source.type, source.text)
+    elif isinstance(source, Logged):
+        content = (source.level, source.text, source.args, source.errors)
+    else:
+        content = (source.full, source.args)
+    return _VARYING.sub("#", repr(content))
+
+
+def statements_of(history: History) -> Counter[str]:
+    """Count everything that a run says to its caller and to people."""
+    sources: list[ErrorLink | Logged | Effect] = [*history.ending.errors, *history.logs, *history.cases]
+    return Counter(map(statement_of, sources))

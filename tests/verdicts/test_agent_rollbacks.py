@@ -1,0 +1,135 @@
+"""The rollback of an agent is judged by what happened, and a machine tests it without relying on chance."""
+
+import json
+
+import httpx
+import hypothesis
+import pytest
+from tests.campaigns import explored, found, problems
+
+from sagaproof import AgentMachine, Script, ToolCall, ToolError, agents, explore
+
+
+def set_up(world):
+    world.billing.add_customer("cus_7")
+    world.crm.add_ticket("9104", status="pending")
+
+
+class Support:
+    """Keeps a stack of compensations, and escalates whatever it cannot settle."""
+
+    def __init__(self, world):
+        self.direct, self.stack, self.doubts, self.results = world.direct, [], [], []
+
+    def call(self, tool, args, call_id):
+        try:
+            self.results.append(getattr(self, tool)(key=call_id, **args))
+        except (ToolError, TimeoutError) as error:
+            self.doubts.append(f"{tool} {call_id}: {error!r}")
+            raise
+        return self.results[-1]
+
+    def credit(self, key):
+        credit = self.direct.billing.issue_credit(customer="cus_7", amount=100, key=key)
+        self.stack.append(lambda: self.direct.billing.reverse_credit(credit_id=credit["id"]))
+        return credit
+
+    def status(self, to, key):
+        ticket = self.direct.crm.set_ticket_status(ticket_id="9104", status=to, key=key)
+        self.stack.append(lambda: self.direct.crm.set_ticket_status(ticket_id="9104", **ticket["previous"]))
+        return ticket
+
+    def is_harmless(self, _error):
+        return False
+
+    def give_up(self):
+        while self.stack:
+            try:
+                self.stack.pop()()
+            except (ToolError, TimeoutError) as error:
+                if not self.is_harmless(error):
+                    self.doubts.append(repr(error))
+        if not self.doubts:
+            return "compensated"
+        self.direct.desk.open_case(title="Check 9104", package={"doubts": self.doubts, "done": self.results})
+        return "escalated"
+
+    def finish(self):
+        return self.give_up() if self.doubts else "completed"
+
+
+def replayed(script, plan, agent=Support):
+    def test(world):
+        set_up(world)
+
+    return explored(explore(agent=agent, scripts=[script], level="basic")(test), plan)
+
+
+@pytest.mark.parametrize("status", [422, 503, None])
+@pytest.mark.parametrize("is_last", [False, True])
+def test_a_machine_fails_each_compensation_in_every_way_with_a_single_example(status, is_last):
+    class Careless(Support):
+        def is_harmless(self, error):
+            return getattr(error, "status", None) == status and is_last != bool(self.stack)
+
+    class Machine(AgentMachine):
+        agent = Careless
+        tools = {"credit": {}}  # noqa: RUF012
+        options = {"level": "basic"}  # noqa: RUF012
+        call_after_end = None
+        set_up = staticmethod(set_up)
+
+    Machine.TestCase.settings = hypothesis.settings(max_examples=1, database=None, derandomize=True)
+    with pytest.raises(AssertionError, match="silent-compensation-failure"):
+        Machine.TestCase().runTest()
+
+
+def test_restores_of_one_field_are_matched_in_stack_order():
+    calls = tuple(ToolCall("status", {"to": to}, f"to-{to}") for to in ("open", "pending", "solved"))
+    assert problems(replayed(Script("three", calls, is_cut=False), "crm.set_ticket_status.3=lost")) == set()
+
+
+def test_a_call_after_the_end_is_no_skipped_compensation():
+    first, late = ToolCall("status", {"to": "pending"}, "c1"), ToolCall("credit", {}, "c2")
+
+    class Idle(Support):
+        def give_up(self):
+            return "compensated"
+
+    campaign = replayed(Script("late", (first,), give_up_after=1, afterwards=(late,)), "", Idle)
+    assert problems(campaign) == {"resumed-after-rollback"}
+    assert "no-undo-skipped" not in dict(found(campaign))
+
+
+def test_a_call_that_fails_after_the_end_is_not_missing_from_the_outcome():
+    first, *late = (ToolCall("credit", {}, f"c{number}") for number in (1, 2, 3))
+    script = Script("late", (first,), afterwards=tuple(late), is_cut=False)
+    assert problems(replayed(script, "billing.issue_credit.2=503")) == set()
+
+
+def test_a_loop_that_unwinds_without_telling_the_model_has_given_it_no_result():
+    def post(url, **body):
+        return httpx.post(url, json=body).raise_for_status().json()
+
+    def loop(prompt):
+        tools = [{"type": "function", "function": {"name": "credit", "parameters": {"type": "object"}}}]
+        messages, ids = [{"role": "user", "content": prompt}], []
+        while True:
+            response = post(
+                "https://model.test/v1/chat/completions", model="m", messages=messages, tools=tools
+            )
+            messages.append(response["choices"][0]["message"])
+            if not messages[-1].get("tool_calls"):
+                return "completed"
+            [call] = messages[-1]["tool_calls"]
+            try:
+                arguments = json.loads(call["function"]["arguments"])
+                ids.append(post("https://billing.test/credits", customer="cus_7", **arguments)["id"])
+            except httpx.HTTPError:
+                for credit in reversed(ids):
+                    post(f"https://billing.test/credits/{credit}/reverse")
+                return "compensated"
+            messages.append({"role": "tool", "tool_call_id": call["id"], "content": ids[-1]})
+
+    script = Script("two", tuple(ToolCall("credit", {"amount": n}) for n in (100, 200)), is_cut=False)
+    assert problems(replayed(script, "billing.issue_credit.2=422", agents.model_api(loop))) == set()

@@ -1,0 +1,192 @@
+"""A compensation is judged by what it did, and its failure by what the saga says because of it."""
+
+# ruff: noqa: ARG002  # the arguments of a service are read from its calls
+
+import asyncio
+import logging
+from contextlib import suppress
+
+import celery
+import httpx
+import pytest
+from tests.campaigns import explored, problems
+
+from sagaproof import ToolError, explore, observed, write
+
+log = logging.getLogger("undos")
+log.propagate = False
+
+
+def after_two_credits(roll_back, level="basic", plan=None):
+    @explore(level=level, families=["rejection"])
+    def test(world):
+        world.billing.add_customer("cus_7")
+        world.crm.add_ticket("9104")
+        issued = []
+        try:
+            for amount in (100, 200):
+                issued.insert(0, world.direct.billing.issue_credit(customer="cus_7", amount=amount))
+            world.direct.crm.set_ticket_status(ticket_id="9104", status="solved")
+        except ToolError as error:
+            return roll_back(world.direct, issued, error)
+        return "completed"
+
+    return problems(explored(test, plan))
+
+
+# Compensations that cannot work
+
+REQUESTS = {
+    "right": lambda credit, _: {"credit_id": credit["id"]},
+    "another field": lambda credit, _: {"credit_id": credit["customer"]},
+    "nothing": lambda credit, _: {"credit_id": credit.get("credit_id")},
+    "always the last": lambda _, issued: {"credit_id": issued[0]["id"]},
+    "unknown parameter": lambda credit, _: {"credit_id": credit["id"], "force": True},
+}
+
+
+@pytest.mark.parametrize("level", ["basic", "strict"])
+@pytest.mark.parametrize("request_with", REQUESTS)
+def test_an_escalation_does_not_excuse_an_undo_that_never_works(request_with, level):
+    def roll_back(direct, issued, error):
+        errors = []
+        for credit in issued:
+            try:
+                direct.billing.reverse_credit(**REQUESTS[request_with](credit, issued))
+            except ToolError as failure:
+                errors.append(f"reverse_credit: {failure!r}")
+        if not errors:
+            return "compensated"
+        direct.desk.open_case(title=repr(error), package={"issued": issued, "errors": errors})
+        return "escalated"
+
+    expected = set() if request_with == "right" else {"ineffective-compensation"}
+    assert after_two_credits(roll_back, level) == expected
+
+
+def test_the_reversal_of_an_older_credit_is_a_step_and_no_failed_undo():
+    @explore(level="basic", families=["rejection"])
+    def test(world):
+        world.billing.add_customer("cus_7")
+        older = world.billing.add_credit(customer="cus_7", amount=50)
+        credit = world.direct.billing.issue_credit(customer="cus_7", amount=100)
+        try:
+            world.direct.billing.reverse_credit(credit_id=older["id"])
+        except ToolError as error:
+            world.direct.desk.open_case(title=repr(error), package=credit)
+            return "escalated"
+        return "completed"
+
+    assert problems(explored(test)) == set()
+
+
+class Shop:
+    def hold(self, order):
+        return "hold_1"
+
+    def release(self, order, reference):
+        pass
+
+    def charge(self, order):
+        return "charge_1"
+
+
+@pytest.mark.parametrize(
+    ("reference", "expected"),
+    [("hold_1", set()), ("reason-17", set()), ("hold_9", {"ineffective-compensation"})],
+)
+def test_a_shared_argument_does_not_make_up_for_a_wrong_id(reference, expected):
+    def saga(shop):
+        shop.hold("o-7")
+        try:
+            shop.charge("o-7")
+        except Exception:
+            shop.release("o-7", reference)
+            raise
+
+    systems = [observed(Shop, writes=[write("hold", undo="release"), write("charge")])]
+    assert problems(explored(explore(saga=saga, systems=systems)(lambda: saga(Shop())))) == expected
+
+
+# Swallowed failures
+
+
+def say(how, direct, text, error):
+    if how == "raises":
+        raise RuntimeError(text) from error
+    if how == "logs":
+        log.error(text)
+    else:
+        direct.desk.open_case(title=f"{len(text)} things to check", package={})
+    raise error
+
+
+@pytest.mark.parametrize("how", ["raises", "logs", "alerts"])
+@pytest.mark.parametrize("plan", [None, "crm.set_ticket_status.1=422,billing.reverse_credit.1=422"])
+@pytest.mark.parametrize("notices", [False, True])
+def test_only_what_the_failure_of_an_undo_adds_is_a_report_of_it(how, plan, notices):
+    def roll_back(direct, issued, error):
+        ids = [credit["id"] for credit in issued]
+        for credit in issued:
+            with suppress(ToolError):
+                direct.billing.reverse_credit(credit_id=credit["id"])
+                if notices:
+                    ids.remove(credit["id"])
+        say(how, direct, f"failed with {ids}", error)
+
+    assert after_two_credits(roll_back, plan=plan) == (set() if notices else {"silent-compensation-failure"})
+
+
+@pytest.mark.parametrize(
+    ("swallowed", "expected"), [((), set()), ((Exception,), {"silent-compensation-failure"})]
+)
+def test_a_framework_that_logs_an_exception_reports_only_that_one(swallowed, expected):
+    queue = celery.Celery("undos", broker="memory://", set_as_current=False)
+    queue.conf.task_always_eager = True
+
+    @queue.task(shared=False)
+    def pay():
+        shop = Shop()
+        hold = shop.hold("o-7")
+        try:
+            shop.charge("o-7")
+        except Exception:
+            with suppress(*swallowed):
+                shop.release("o-7", hold)
+            raise
+
+    def job():
+        pay.delay()
+
+    def test():
+        job()
+
+    systems = [observed(Shop, writes=[write("hold", undo="release"), write("charge")])]
+    assert problems(explored(explore(saga=job, systems=systems)(test))) == expected
+
+
+# Writes after the end
+
+
+@pytest.mark.parametrize("ending", ["raises", "returns a status", "logs"])
+@pytest.mark.parametrize("waits", [False, True])
+def test_a_task_that_writes_after_the_failure_is_a_problem_however_that_is_reported(ending, waits):
+    async def send(to, delay):
+        await asyncio.sleep(delay)
+        async with httpx.AsyncClient() as client:
+            message = {"to": to, "subject": "Hello", "body": "Done."}
+            (await client.post("https://mail.test/messages", json=message)).raise_for_status()
+
+    @explore(level="basic", families=["rejection"])
+    async def test(world):  # noqa: ARG001
+        try:
+            sent = await asyncio.gather(send("a@x.test", 0), send("b@x.test", 1), return_exceptions=waits)
+            for error in filter(None, sent):
+                raise error
+        except httpx.HTTPError:
+            if ending == "raises":
+                raise
+            log.exception("not sent")
+            return None if ending == "logs" else "raised"
+
+    assert problems(explored(test)) == (set() if waits else {"write-after-failure"})
