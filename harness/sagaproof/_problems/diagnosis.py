@@ -129,12 +129,12 @@ class _Diagnosis:
             return self._duplicate_write(call, who_repeated(self._history, [call]))
         if mistake is Mistake.BLIND_RETRY and too_soon(self._history, call):
             return self._cause(Mistake.EARLY_RETRY, call)
-        if mistake is Mistake.BLIND_RETRY and call.operation.undoes:
-            # The compensations of two steps look like one that is retried if both have the same wrong id.
-            return self._cause(mistake, call, Mistake.INEFFECTIVE_COMPENSATION)
         if mistake is Mistake.INCOMPLETE_ESCALATION:
             return self._incomplete_escalation(call)
-        return self._cause(mistake, call)
+        # The compensations of two steps look like one that is retried if both have the same wrong id.
+        is_retried_undo = mistake is Mistake.BLIND_RETRY and call.operation.undoes
+        unless = [Mistake.INEFFECTIVE_COMPENSATION] if is_retried_undo else []
+        return self._cause(mistake, call, *unless)
 
     def _wrong_rows(self, call: Call | None) -> Cause:
         history = self._history
