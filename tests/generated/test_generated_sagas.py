@@ -1,0 +1,60 @@
+"""However a saga is written, it passes if it is correct, and a planted bug is its first problem."""
+
+from functools import cache
+
+import pytest
+from tests.generated.operations import PIVOTS, UNDOABLE
+from tests.generated.sagas import CORRECT, PROBLEM_OF_BUG, STYLES, sample
+from tests.generated.source import source_of
+from tests.generated.verdicts import verdict_of
+from tests.seeds import seed_or
+
+SEED, QUICK, LARGE = 1, 24, 500
+
+cached_sample = cache(sample)
+
+
+def assert_verdict(count, index, folder):
+    saga = cached_sample(count, seed_or(SEED))[index]
+    path = folder / f"test_saga_{count}_{index}.py"
+    verdict = verdict_of(saga, path)
+    if verdict.first != saga.expected:
+        pytest.fail(
+            f"expected {saga.expected or 'a pass'}, got {verdict.first or 'a pass'}: pytest {path}\n\n"
+            f"{source_of(saga)}\n{verdict.text}",
+            pytrace=False,
+        )
+
+
+@pytest.mark.seeded
+@pytest.mark.parametrize("index", range(QUICK))
+def test_saga_gets_its_verdict(index, tmp_path):
+    assert_verdict(QUICK, index, tmp_path)
+
+
+@pytest.mark.soak
+@pytest.mark.seeded
+@pytest.mark.parametrize("index", range(LARGE))
+def test_saga_of_the_large_sample_gets_its_verdict(index, tmp_path):
+    assert_verdict(LARGE, index, tmp_path)
+
+
+@pytest.mark.parametrize("is_correct", [True, False])
+def test_quick_sample_has_every_choice_and_bug(is_correct):
+    possible = {
+        **STYLES,
+        "bug": [CORRECT] if is_correct else PROBLEM_OF_BUG,
+        "level": ["basic", "standard"],
+        "steps": range(2, 7),
+        "operation": [operation.name for operation in UNDOABLE + PIVOTS],
+        "repeats": ["operation", "field"],
+        "pivot": ["absent", "last", "followed"],
+    }
+    drawn = [saga.choices for saga in cached_sample(QUICK, SEED) if (saga.bug == CORRECT) == is_correct]
+    assert set().union(*drawn) == {(name, value) for name, values in possible.items() for value in values}
+
+
+@pytest.mark.seeded
+@pytest.mark.parametrize("count", [QUICK, pytest.param(LARGE, marks=pytest.mark.soak)])
+def test_sagas_are_distinct(count):
+    assert len({source_of(saga) for saga in cached_sample(count, seed_or(SEED))}) == count
