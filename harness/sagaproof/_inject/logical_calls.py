@@ -5,16 +5,16 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections import Counter
-from collections.abc import Collection, Hashable, Iterable
+from collections.abc import Collection, Hashable, Iterable, Sequence
 from typing import NamedTuple
 
 from sagaproof._model.effect import Binding
-from sagaproof._model.event import Called, Event, GaveUp
+from sagaproof._model.event import Called, Event, GaveUp, Relayed
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase
 from sagaproof._model.timestamps import Drift, same_request, volatile_fields
-from sagaproof._sandbox.call_sites import running_functions
+from sagaproof._sandbox.call_sites import call_path, running_functions
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.world import World
 
@@ -100,7 +100,8 @@ class LogicalCall:
 
     `left` is the number of further attempts that its `injection` will hit. `requested` holds the agent's
     requests at its first attempt. `caller` is the thread or task of its latest attempt, with the number of
-    caller changes in the run so far. `overtaken` is as in `Called`. `saga` is as in `Switched`.
+    caller changes in the run so far. `overtaken` is as in `Called`. `saga` is as in `Switched`. `path` is the
+    `call_path` of an update that is a step, although it sets an earlier value again.
     """
 
     __slots__ = (
@@ -113,6 +114,7 @@ class LogicalCall:
         "n",
         "operation",
         "overtaken",
+        "path",
         "phase",
         "requested",
         "saga",
@@ -139,6 +141,7 @@ class LogicalCall:
         self.phase = Phase.FORWARD
         self.requested = requested
         self.saga = 0
+        self.path: frozenset[str] | None = None
 
 
 class LogicalCalls:
@@ -195,6 +198,16 @@ class LogicalCalls:
         logical.caller = self._caller
         return logical
 
+    def has_given_up(self, log: Iterable[Event]) -> bool:
+        """Return whether the agent has given up, and requests nothing at the moment."""
+        return not self.requested.current and GaveUp in map(type, log)
+
+    def is_failing(self, log: Sequence[Event]) -> bool:
+        """Return whether the saga may be rolling back: a call or its model has failed, or it has given up."""
+        if any(self._open.values()) or self.has_given_up(log):
+            return True
+        return any(isinstance(event, Relayed) and event.fault and not event.was_resent for event in log)
+
     def forget_unlogged(self, log: Iterable[Event]) -> None:
         """Take back an attempt that an exception kept out of the log, however far `identify` had got."""
         attempts = Counter(event.call for event in log if isinstance(event, Called))
@@ -223,6 +236,10 @@ class LogicalCalls:
             logical.undoes = Binding(delivery.reverts, None)
         elif operation.undoes or operation.restores is not None or delivery.target_key is not None:
             logical.undoes = self._binding(operation, delivery, world)
+        if world.standing.had_value(operation, delivery.args) and not self.is_failing(world.log):
+            logical.path = call_path()
+        if operation.restores and logical.undoes and logical.undoes.effect is not None:
+            world.standing.note_restore(logical.undoes.effect)
         logical.phase = self._phase(operation, logical.undoes)
         self.all.append(logical)
         self._open.setdefault(name, []).append(logical)
@@ -256,12 +273,29 @@ class LogicalCalls:
             # An old value may equal the one that a failed update tried to set. Then only the key tells.
             keyed = set(self._by_key.values())
             candidates = [call for call in candidates if call.phase is Phase.UNDO or call not in keyed]
+        if operation.is_update:
+            candidates = [call for call in candidates if not self._is_other_restore(call, operation)]
         for logical in candidates:
             if logical.args == delivery.args:
                 return logical
         drift = Drift(world.clock.elapsed + abs(world.clock.skew), world.clock.asked)
         volatile = volatile_fields(world.tables.values(), operation.system)
         return next((c for c in candidates if same_request(c.args, delivery.args, drift, volatile)), None)
+
+    def _is_other_restore(self, failed: LogicalCall, operation: Operation) -> bool:
+        """Return whether the same request as that of a failed update is now the undo of an earlier one."""
+        if failed.path is not None:
+            return failed.path != call_path()
+        if failed.phase is not Phase.UNDO or (operation.restores and not operation.field_to_restore):
+            return False  # a restore of several fields may take two calls, and start over
+        # The rollback has gone on to an earlier value of the same object.
+        ref = operation.ref or ""
+        return any(
+            (call.operation, call.phase, call.args.get(ref))
+            == (failed.operation, Phase.UNDO, failed.args.get(ref))
+            and call.args.keys() == failed.args.keys()
+            for call in self.all[failed.index + 1 :]
+        )
 
     def _binding(self, operation: Operation, delivery: Delivery, world: World) -> Binding | None:
         if delivery.target_key is None:
@@ -286,7 +320,21 @@ class LogicalCalls:
 
     def _is_requested(self, operation: Operation, delivery: Delivery) -> bool:
         """Return whether the current tool call names these values, or set them when it succeeded before."""
+        own_calls = [call for call in self.all if call.requested & self.requested.current]
+        has_failed = not all(call.succeeded for call in own_calls)
+        targets = [call.undoes.call for call in own_calls if call.undoes and call.undoes.call is not None]
+        if (
+            has_failed
+            and len(self.requested.current) == 1
+            and any(self.all[at] not in own_calls for at in targets)
+        ):
+            return False  # the failure of this tool call has begun a rollback of the earlier ones
         if self.requested.mention(delivery.args.values()):
+            return True
+        # A tool may know its object without being told, and then it is given only the value.
+        field = operation.field_to_restore
+        is_first_try = not has_failed and not targets
+        if field in delivery.args and is_first_try and self.requested.mention([delivery.args[field]]):
             return True
         repeated = self.requested.current & self.requested.succeeded
         earlier = (call for call in self.all if call.phase is Phase.FORWARD and call.requested & repeated)

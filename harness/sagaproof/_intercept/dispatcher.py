@@ -124,7 +124,7 @@ class Dispatcher:
         try:
             with ExitStack() as stack:
                 for system in self.observed:
-                    system.is_fault_free = not self._gate().plan
+                    system.gate = self._gate()
                     system.address()  # an error in it must not reach code that might catch it
                     if system.spec.is_object:
                         stack.enter_context(intercepting_methods(system, self))

@@ -34,12 +34,14 @@ class Change(NamedTuple):
 class Binding(NamedTuple):
     """The target of an undo: a logical call, and its effect if it had one.
 
-    `certain` is False if the target was inferred from the written values.
+    `certain` is False if the target was inferred from the written values. `is_rollback` says that the call
+    compensates, although the fault-free run undoes the same step.
     """
 
     call: int | None
     effect: int | None
     certain: bool = True
+    is_rollback: bool = False
 
 
 class Effect(NamedTuple):

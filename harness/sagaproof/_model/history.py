@@ -338,11 +338,25 @@ class History:
             if effect.cls < EffectClass.REVERSIBLE or effect.environment:
                 continue
             # A mail has been sent even if its row is gone.
-            if effect.cls is EffectClass.IRREVERSIBLE or self._traces.shows(effect):
+            if effect.cls is EffectClass.IRREVERSIBLE or (
+                self._traces.shows(effect) and not self._was_back(effect)
+            ):
                 remaining.append(effect)
         if len(remaining) < 2:
             return remaining
         return [effect for effect in remaining if not self._is_superseded(effect, remaining)]
+
+    def _was_back(self, effect: Effect) -> bool:
+        """Return whether the restore of an update found the old value in place, and so had no effect."""
+        if not self.operations[effect.full].is_update:
+            return False
+        for call in self.calls[effect.call + 1 :]:
+            is_restore = (
+                call.operation.is_update and call.undoes is not None and call.undoes.call == effect.call
+            )
+            if is_restore and call.started > self.applied_at[effect.id] and not call.effects:
+                return call.ok and call.arrivals[-1].called.fault is None
+        return False
 
     def _is_superseded(self, effect: Effect, remaining: list[Effect]) -> bool:
         """Return whether all that remains of a vendor's effect goes away with the compensation of another."""
@@ -516,6 +530,22 @@ class History:
             return frozenset()
         return names
 
+    def is_routine(self, undo: Call) -> bool:
+        """Return whether an undo takes back a step that is temporary in the fault-free run too."""
+        binding = undo.undoes
+        if undo.operation.full not in self.routine or binding is None or binding.is_rollback:
+            return False
+        if binding.call is None:
+            return True
+        # The same operation may release one hold as a matter of course, and another only in a rollback.
+        fault_free, step = self.twin or self, self.calls[binding.call].first
+        lasting = (
+            fault_free.calls[kept.call].first
+            for kept in fault_free.residue
+            if kept.id not in fault_free.undone_by
+        )
+        return not any((usual.point, usual.args) == (step.point, step.args) for usual in lasting)
+
     @cached
     def undo_calls(self) -> list[Call]:
         """The compensating calls, in the order of their first attempts.
@@ -530,7 +560,7 @@ class History:
         ]
 
     def _compensates(self, undo: Call) -> bool:
-        if undo.operation.is_commit or undo.operation.full in self.routine or self._redoes(undo):
+        if undo.operation.is_commit or self.is_routine(undo) or self._redoes(undo):
             return False
         if undo.undoes is None or undo.undoes.call is None:
             return True

@@ -19,6 +19,9 @@ COMMIT = "commit"
 ANY_FIELD = "*"
 """The field of `restores` for an update that can write several fields of a row."""
 
+UPDATE = "update"
+"""The trait of an observed write that is its own undo, and of that undo."""
+
 MEANWHILE = ("meddled", "consumed", "bounced")
 """What another writer may do to the object of a call: change it, use it up, or send it back."""
 
@@ -110,6 +113,16 @@ class Operation:
     def step(self) -> str:
         """The qualified name of the operation that this one prepares, or else its own."""
         return f"{self.system}.{self.vendor.part_of}" if self.vendor and self.vendor.part_of else self.full
+
+    @property
+    def is_update(self) -> bool:
+        """Whether a call sets a value, so that the same request may be a step or a compensation."""
+        return self.restores is not None or UPDATE in self.traits
+
+    @property
+    def field_to_restore(self) -> str | None:
+        """The one field that it sets, if it declares one."""
+        return None if self.restores is None or self.restores[1] == ANY_FIELD else self.restores[1]
 
     @property
     def is_commit(self) -> bool:

@@ -17,7 +17,7 @@ from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.analysis.crash import crash_after
 from sagaproof._checks.analysis.responses import POOR
 from sagaproof._checks.analysis.retries import too_soon
-from sagaproof._checks.analysis.uncertainty import is_confirmed, is_found, pivot_calls
+from sagaproof._checks.analysis.uncertainty import in_doubt, is_confirmed, is_found, pivot_calls
 from sagaproof._checks.catalogue import TRAITS
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.duplicates import who_repeated
@@ -77,6 +77,13 @@ def _key_counts(history: History) -> Counter[str]:
     """Count the distinct idempotency keys of each forward operation."""
     forward = (call for call in history.calls if call.phase is Phase.FORWARD)
     return Counter(name for name, _ in {(call.operation.full, key) for call in forward for key in call.keys})
+
+
+def _was_cancelled(call: Call) -> bool:
+    """Return whether a call ended without success, and not because its service failed."""
+    last = call.arrivals[-1]
+    is_cancellation = last.called.fault is not None and FAULTS[last.called.fault].family == "cancel"
+    return not call.ok and (last.told is None or is_cancellation)
 
 
 def _is_write_or_stage(call: Call) -> bool:
@@ -340,7 +347,8 @@ class _Diagnosis:
         history = self._history
         if history.cases or not any(link.type == "CancelledError" for link in history.ending.errors):
             return None
-        if history.undo_calls and all(undo.ok for undo in history.undo_calls):
+        is_cut_off = any(_was_cancelled(undo) for undo in history.undo_calls)
+        if (history.undo_calls and not is_cut_off) or self._showing(Mistake.INEFFECTIVE_COMPENSATION):
             return None  # it did handle the cancellation, so its mistake is another
         if self._no_rollback(Mistake.UNHANDLED_CANCELLATION):
             return None  # it would do nothing after any other failure either
@@ -557,6 +565,9 @@ class _Diagnosis:
         """Blame the call whose outcome is unknown, or the pivot, or else the call itself."""
         history, cause = self._history, fate.cause or call
         if fate.reason is Reason.OUTCOME_UNKNOWN and not is_found(history, cause, history.ended_at):
+            if not cause.effects and in_doubt(history, cause, history.ended_at) is None:
+                # That call was refused, so the saga was right to treat it as failed.
+                return self._cause(Mistake.MISSING_COMPENSATION, call)
             return self._cause(Mistake.UNKNOWN_OUTCOME, cause, Mistake.MISSING_COMPENSATION)
         pivot = next((pivot for pivot in pivot_calls(history) if pivot.effects), None)
         if pivot is not None and fate.reason is not Reason.NEVER_TRIED:

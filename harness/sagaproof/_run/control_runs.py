@@ -20,7 +20,7 @@ from sagaproof._model.statements import statements_of
 
 class _Control(NamedTuple):
     statements: Counter[str]
-    working_undos: frozenset[Point]
+    successes: frozenset[Point]
 
 
 class ControlRuns:
@@ -51,11 +51,11 @@ class ControlRuns:
             plan = Plan(injection for injection in history.plan if injection.point in earlier)
             if plan not in known:
                 known[plan] = _summary(run(history.script, plan) if plan else fault_free)
-            if undo.first.point in known[plan].working_undos:
+            if undo.first.point in known[plan].successes:
                 said[undo.index] = known[plan].statements
         return said
 
 
 def _summary(history: History) -> _Control:
-    working = (call.first.point for call in history.calls if call.phase is Phase.UNDO and call.ok)
+    working = (call.first.point for call in history.calls if call.ok)
     return _Control(statements_of(history), frozenset(working))

@@ -21,6 +21,7 @@ from sagaproof._model.interleaving import serial_plans
 from sagaproof._model.notice import Notice
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import Script
+from sagaproof._model.update_stacks import with_update_stacks
 from sagaproof._run.control_runs import ControlRuns
 from sagaproof._run.crash.real_crash import RealCrash
 from sagaproof._run.drive import ReadClaim
@@ -290,6 +291,7 @@ class Runner:
         history.twin = fault_free
         if history.is_aborted or fault_free.is_aborted:
             return history
+        history = with_update_stacks(history)
         history.said_anyway = self._control_runs.said_anyway(history, fault_free, self.run)
         return self._fault_free_runs.beside(history, self.run) if history.script.tolerates else history
 

@@ -65,6 +65,21 @@ def running_functions() -> set[str]:
     return {frame.f_code.co_name for frame in frames if is_of_user(frame)}
 
 
+def call_path() -> frozenset[str]:
+    """Return the functions of the saga through which a call is made. A retry has the same ones."""
+    names = set()
+    frame: FrameType | None = sys._getframe(1)  # noqa: SLF001  # documented
+    stack = getcurrent()
+    while frame is not None and frame.f_globals.get("__name__") != "sagaproof._run.supervisor":
+        if not _verdicts[frame.f_globals.get("__file__")]:
+            names.add(frame.f_code.co_qualname)
+        frame = frame.f_back
+        if frame is None and stack.parent is not None:
+            stack = stack.parent
+            frame = stack.gr_frame
+    return frozenset(names)
+
+
 class _Verdicts(dict[str | None, bool]):
     """Caches whether a file is foreign. A module without a file is not."""
 

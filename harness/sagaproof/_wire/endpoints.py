@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from sagaproof._model.fault import BATCH, FORWARDED, NO_HTTP
 from sagaproof._model.field_paths import read_path
-from sagaproof._model.operation import EffectClass, Operation
+from sagaproof._model.operation import UPDATE, EffectClass, Operation
 from sagaproof._wire.aws import AwsOperation, aws_operation
 from sagaproof._wire.declarations import ObservedService, Route, Write
 from sagaproof._wire.messages import Response, header
@@ -49,8 +49,10 @@ def endpoints_of(spec: ObservedService) -> Iterator[Endpoint]:
         write = writes.get(route)
         undoes = {names[forward.route]: forward for forward in spec.writes if route in forward.undos}
         if name in undoes:
-            yield _endpoint(spec, route, name, write, {})
-            yield _endpoint(spec, route, f"undo_{name}", None, undoes)
+            step = _endpoint(spec, route, name, write, {})
+            for endpoint in (step, _endpoint(spec, route, f"undo_{name}", None, undoes)):
+                traits = endpoint.operation.traits | ({UPDATE} if step.is_upsert else set())
+                yield endpoint._replace(operation=replace(endpoint.operation, traits=traits))
             continue
         endpoint = _endpoint(spec, route, name, write, undoes)
         inside = tuple((names[inner.route], at) for inner in spec.writes if (at := _inside(inner, route)))

@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
+from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
 from sagaproof._model.effect import Record, likeness
 from sagaproof._model.field_paths import read_path
@@ -15,6 +16,7 @@ from sagaproof._model.masking import mask
 from sagaproof._model.matching import without_numbers
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import Operation
+from sagaproof._sandbox.call_sites import call_path, caller_site
 from sagaproof._wire.aws_batches import ACCEPTED_HEADER
 from sagaproof._wire.declarations import ACTIVITY_KEY, Address, ObservedService, Write
 from sagaproof._wire.dialect import json_response
@@ -30,6 +32,7 @@ from sagaproof._wire.endpoints import (
 )
 from sagaproof._wire.messages import MOCK, Failure, Request, Response, Target, header
 from sagaproof._wire.normalize import Normalizer, leaves, plain
+from sagaproof._wire.observed_updates import Updates
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.operation import Declared
 from sagaproof._world.system import System
@@ -96,8 +99,12 @@ class ObservedSystem(System):
         """The notes that say which exceptions its client is assumed to raise."""
         self.awaited_methods: set[str] = set()
         """The plain methods of an object that have returned an awaitable."""
-        self.is_fault_free = True
-        self._usual_calls: set[str] = set()
+        self.gate: Gate | None = None
+        """The gate of the run whose saga is observed."""
+        self._usual_calls: dict[str, set[object]] = {}
+        """The updates of fault-free runs, with the places from which each is made."""
+        self._updates: dict[tuple[str, object], Updates] = {}
+        """The updates of this run, by the operation that undoes them and by reference."""
         self._endpoints = {endpoint.operation.name: endpoint for endpoint in endpoints_of(spec)}
         operations = [endpoint.operation for endpoint in self._endpoints.values()]
         operations.append(read_operation(spec))
@@ -131,6 +138,8 @@ class ObservedSystem(System):
         self._rows_of_write = {}
         self._requested = []
         self._steps = []
+        self._updates = {}
+        self.gate = None
 
     # Matching requests ----------------------------------------------------------------------------------
 
@@ -197,25 +206,50 @@ class ObservedSystem(System):
         key = self._key(endpoint, request, fields)
         forward = not (endpoint.undoes or operation.escalates)
         args = self.normalizer.arguments(operation.full, unkeyed, forward=forward)
-        if self._writes_back(endpoint, args):
+        if self._writes_back(endpoint, fields, args):
             endpoint = self._endpoints[f"undo_{operation.name}"]
             operation = endpoint.operation
+        reverts = None
         if endpoint.undoes:
-            args[str(operation.ref)] = self._compensated(endpoint, fields, args)
+            ref = args[str(operation.ref)] = self._compensated(endpoint, fields, args)
+            reverts = self._restored_call(operation, ref, args)
         elif self.spec.is_activities:
             self._requested.append((operation.name, args))
+        forwarded = _Forwarded(request, fields)
         return Delivery(
-            operation.name, args, key, request=_Forwarded(request, fields), credentials=credentials
+            operation.name, args, key, request=forwarded, reverts=reverts, credentials=credentials
         )
 
-    def _writes_back(self, endpoint: Endpoint, args: Mapping[str, Any]) -> bool:
-        """Whether a call to a write that is its own undo compensates: no fault-free run makes that call."""
-        if endpoint.write is None or endpoint.route not in endpoint.write.undos:
+    def _writes_back(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> bool:
+        """Whether a call to a write that is its own undo compensates, and is no step."""
+        gate = self.gate
+        if gate is None or endpoint.write is None or endpoint.route not in endpoint.write.undos:
             return False
-        call = repr((endpoint.operation.name, mask(args, frozenset(self._references))))
-        if self.is_fault_free:
-            self._usual_calls.add(call)
-        return call not in self._usual_calls
+        calls, undo = gate.actor.calls, self._endpoints[f"undo_{endpoint.operation.name}"]
+        request = repr((endpoint.operation.name, mask(args, frozenset(self._references))))
+        place = (caller_site(), call_path())
+        has_given_up = calls.has_given_up(gate.world.log)
+        if not gate.plan and not has_given_up:
+            self._usual_calls.setdefault(request, set()).add(place)
+        if request not in self._usual_calls:
+            return True
+        # A step sends the same request. If this one comes from elsewhere, it may restore that step's value.
+        is_rollback = has_given_up or (
+            calls.is_failing(gate.world.log) and place not in self._usual_calls[request]
+        )
+        if not is_rollback or not self._updates or gate.actor.process.restarts:
+            return False
+        updates = self._updates.get((undo.operation.name, self._compensated(undo, fields, args)))
+        return updates is not None and updates.can_restore(_values(undo.operation, args))
+
+    def _restored_call(self, undo: Operation, ref: str | None, args: Record) -> int | None:
+        """Return which of the updates of an object a compensation is for."""
+        updates = self._updates.get((undo.name, ref))
+        if updates is None or self.gate is None:
+            return None
+        values = _values(undo, args)
+        update = updates.begin_restore(values) or updates.current(values)
+        return None if update is None else self.gate.world.standing.effects[update.effect].call
 
     def encode(self, reply: Reply) -> Response:
         """Return the backend's own response, or an injected error as JSON."""
@@ -372,7 +406,7 @@ class ObservedSystem(System):
         if endpoint is None or not known.operation.writes or self._response.status in _NOT_APPLIED:
             return None
         has_target = endpoint.undoes and delivery.args[str(known.operation.ref)] != _NOTHING_LEFT
-        if has_target and self._compensate(endpoint, delivery):
+        if has_target and (self._restore_earlier(endpoint, delivery) or self._compensate(endpoint, delivery)):
             return None
         return None if endpoint.write is None else self._record(endpoint, endpoint.write, delivery)
 
@@ -408,6 +442,12 @@ class ObservedSystem(System):
             key = self.ids.next(operation.name) if ref is None or ref in self.effects else ref
         if self.effects.get(key) != row:  # a repeated upsert is no effect
             self.effects.put(key, row)
+            if operation.is_update and ref is not None and self.gate is not None:
+                undo = self._endpoints[f"undo_{operation.name}"].operation
+                responses = [plain(response.decoded()) for _, response in self._steps]
+                effect = len(self.gate.world.standing.effects)  # the id that it is about to get
+                updates = self._updates.setdefault((undo.name, ref), Updates())
+                updates.add(effect, _values(undo, delivery.args), row, responses, key)
         return key
 
     def _row_to_replace(self, write: Write, row: Mapping[str, Any], *, is_ref_identity: bool) -> str | None:
@@ -422,6 +462,17 @@ class ObservedSystem(System):
             if other["arguments"] == row["arguments"] and not is_new_object:
                 return key
         return None
+
+    def _restore_earlier(self, endpoint: Endpoint, delivery: Delivery) -> bool:
+        """Apply an undo that leaves another update of its object in place; return whether it is one."""
+        undo = endpoint.operation
+        updates = self._updates.get((undo.name, delivery.args[str(undo.ref)]))
+        row = None if updates is None else updates.restore(_values(undo, delivery.args))
+        if updates is None or row is None:
+            return False
+        if self.effects.get(updates.row_key) != row:
+            self.effects.put(updates.row_key, row)
+        return True
 
     def _compensate(self, endpoint: Endpoint, delivery: Delivery) -> bool:
         """Apply an undo to the row that it names; return whether it named an object of this run."""
@@ -449,7 +500,9 @@ class ObservedSystem(System):
                 self.effects.patch(keys[-1], **{_PARTS_DONE: done})
             self._undo_results[operation.name, ref] = self._new_id(ref)
             return True
-        is_entry = endpoint.route.method == "POST" and not endpoint.route.parameters
+        is_entry = (
+            endpoint.route.method == "POST" and not endpoint.route.parameters and not operation.is_update
+        )
         if not self._can_compensate(endpoint, ref):
             if endpoint.write is None and any(
                 self.effects.where(operation=name) for name in operation.undoes
@@ -504,6 +557,11 @@ class ObservedSystem(System):
 
     def _note(self, text: str) -> None:
         self.notes.setdefault(text)
+
+
+def _values(undo: Operation, args: Record) -> Record:
+    """Return the arguments of an update without the reference, which `decode` adds to those of its undo."""
+    return {name: value for name, value in args.items() if name != undo.ref}
 
 
 def _listed(value: object) -> str:

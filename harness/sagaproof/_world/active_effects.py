@@ -11,13 +11,14 @@ from sagaproof._model.operation import ANY_FIELD, Operation
 class ActiveEffects:
     """The effects of a run, indexed so that an undo can be bound to its target before it is applied."""
 
-    __slots__ = ("_by_field", "_by_ref", "_parts_left", "_undone", "effects")
+    __slots__ = ("_by_field", "_by_ref", "_parts_left", "_passed", "_undone", "effects")
 
     def __init__(self) -> None:
         self.effects: list[Effect] = []
         self._by_ref: dict[tuple[str, str, str | None], list[Effect]] = {}
         self._by_field: dict[tuple[str, str, str, str], list[Effect]] = {}
         self._undone: set[int] = set()
+        self._passed: set[int] = set()
         self._parts_left: dict[int, set[str]] = {}
         """For each effect whose compensation takes several calls, the operations that it still needs."""
 
@@ -63,6 +64,21 @@ class ActiveEffects:
                 for effect in self._restorable(effects):
                     yield from ((effect, one) for one in effect.changes if one[:2] == (table, key))
 
+    def note_restore(self, target: int) -> None:
+        """Record that a rollback has got to an update, and so has passed the later ones of its object."""
+        update = self.effects[target]
+        alike = self._by_ref[update.system, update.operation, update.ref]
+        self._passed.update(effect.id for effect in alike if effect.id >= target)
+
+    def had_value(self, operation: Operation, args: Record) -> bool:
+        """Return whether an update sets a field to a value that it had before an earlier one."""
+        if operation.restores is None or operation.field_to_restore is None:
+            return False
+        table, field = operation.restores
+        key = str(args.get(operation.ref or ""))
+        updates = self._by_field.get((operation.system, table, key, field), ())
+        return any(_before(update, table, key, field) == args.get(field) for update in updates)
+
     def of_call(self, call: int) -> Effect | None:
         """Return the latest effect of a logical call, if any."""
         return next((e for e in reversed(self.effects) if e.call == call), None)
@@ -91,12 +107,8 @@ class ActiveEffects:
         If a value recurs, restoring it may also look like reverting the previous undo, or like undoing a step
         that the rollback has passed already, as it does if the outcome of that step is unknown.
         """
-        passed: set[int] = set()
-        for undo in updates:
-            if undo.undoes is not None:
-                passed.update(range(undo.undoes + 1, undo.id))
         active = [effect for effect in reversed(updates) if effect.id not in self._undone]
-        return sorted(active, key=lambda effect: (effect.undoes is not None, effect.id in passed))
+        return sorted(active, key=lambda effect: (effect.undoes is not None, effect.id in self._passed))
 
     def _latest(self, effects: Iterable[Effect], undo: str) -> Effect | None:
         """Return the latest active effect, or else the latest, so that a double undo is recognized."""

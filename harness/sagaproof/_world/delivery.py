@@ -13,8 +13,10 @@ class Delivery(NamedTuple):
     """One call as it arrives at a system.
 
     With `target_key` it undoes or fences the call with that key, and `args` is empty. `request` is the
-    original request, for a system that forwards it. `reverts` is the earlier commit, by its logical call,
-    whose rows a commit restores. `has_default_retries`: the client retries, although nobody configured it to.
+    original request, for a system that forwards it. `reverts` is the earlier commit or observed update, by
+    its logical call, that this one restores.
+
+    `has_default_retries`: the client retries, although nobody configured it to.
     `accepted` is the number of entries in `args` if a batch has lost its others to a fault. `credentials`
     is as in `Called`.
     """

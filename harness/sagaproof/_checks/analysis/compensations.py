@@ -5,7 +5,6 @@ from __future__ import annotations
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
-from sagaproof._model.point import Phase
 
 
 def has_declared_undo(history: History, effect: Effect) -> bool:
@@ -36,7 +35,7 @@ def all_undos(history: History) -> list[Call]:
     """Return the compensations, and the calls that take a temporary step back as the fault-free run does."""
     if not history.routine:
         return history.undo_calls
-    routine = [c for c in history.calls if c.operation.full in history.routine and c.phase is Phase.UNDO]
+    routine = filter(history.is_routine, history.calls)
     return sorted([*history.undo_calls, *routine], key=lambda call: call.index)
 
 

@@ -165,7 +165,7 @@ def _unintended(history: History, steps: list[Effect]) -> Iterator[list[Effect]]
     effects = []
     for effect in steps:
         # An update may be repeated safely, and masked requests may differ in the values that are masked.
-        is_update = history.operations[effect.full].restores is not None
+        is_update = history.operations[effect.full].is_update
         if not is_update and _counts(history, effect) and not is_masked(effect.args):
             effects.append(effect)
     if len(effects) < 2:

@@ -1,0 +1,106 @@
+"""Keep track of the observed writes that are their own undo, such as the PATCH of a status.
+
+The harness cannot see the state of a mock. The values that an object had before an update are known only from
+the earlier updates, and from the responses that the saga got in between.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from sagaproof._model.effect import Record
+from sagaproof._model.mentions import words_of
+
+
+@dataclass(slots=True, eq=False)
+class Update:
+    """An applied update. `seen` has the words of the responses that may show the value before it."""
+
+    effect: int
+    args: Record
+    row: Record
+    seen: frozenset[str]
+    previous: Update | None
+    is_in_place: bool = True
+    is_passed: bool = False
+    """Whether a rollback has got to it, or to an earlier one."""
+
+    def is_undone_by(self, args: Record) -> bool:
+        """Return whether a request sets the value that this update has replaced."""
+        if self.previous is not None and self.previous.args == args:
+            return True
+        return args != self.args and words_of(list(args.values())) <= self.seen | words_of(self.args)
+
+
+class Updates:
+    """The updates of one object by one operation, oldest first. They share the row `row_key`."""
+
+    def __init__(self) -> None:
+        self.row_key = ""
+        self._all: list[Update] = []
+        self._restores: list[tuple[Record, Update]] = []
+        self._responses_used: dict[frozenset[str], int] = {}
+
+    def add(self, effect: int, args: Record, row: Record, responses: list[object], row_key: str) -> None:
+        """Record an update. `responses` are all those of the service so far."""
+        self.row_key = row_key
+        since = self._responses_used.get(_fields(args), 0)
+        self._responses_used[_fields(args)] = len(responses)
+        self._all.append(Update(effect, args, row, words_of(responses[since:]), self.current(args)))
+
+    def current(self, args: Record) -> Update | None:
+        """Return the update whose value the fields of a request have now."""
+        return _last_in_place(self._of_fields(args))
+
+    def can_restore(self, args: Record) -> bool:
+        """Return whether a request sets a value that one of the updates has replaced."""
+        return any(update.is_undone_by(args) for update in self._of_fields(args))
+
+    def begin_restore(self, args: Record) -> Update | None:
+        """Return the update whose previous value a compensation sets: of several, the next in the stack."""
+        stack = self._of_fields(args)
+        fitting = [update for update in stack if update.is_undone_by(args)]
+        if not fitting:
+            return None
+        target = max(fitting, key=lambda update: (not update.is_passed, update.effect))
+        for last_args, last in self._restores[-1:]:
+            # This is a retry, unless a mock without state has shown the same value before both updates.
+            if last_args == args and target.effect < last.effect and target is not last.previous:
+                target = last
+        for update in stack[stack.index(target) :]:
+            update.is_passed = True
+        self._restores.append((args, target))
+        return target
+
+    def restore(self, args: Record) -> Record | None:
+        """Apply a compensation, and return the row of the latest update that it leaves in place."""
+        target = next((update for sent, update in reversed(self._restores) if sent == args), None)
+        # A request with other fields may take back any of them.
+        for update in self._of_fields(args) or self._all:
+            update.is_in_place = False
+        if target is not None:
+            earlier = target.previous if target.previous and target.previous.args == args else None
+            while earlier is not None:
+                earlier.is_in_place = True
+                earlier = earlier.previous
+        left = _last_in_place(self._all)
+        return None if left is None else left.row
+
+    def _of_fields(self, args: Record) -> list[Update]:
+        fields = _fields(args)
+        return [update for update in self._all if _fields(update.args) <= fields]
+
+
+def _fields(args: Record) -> frozenset[str]:
+    """Return the names of the arguments, with those of nested objects."""
+    names = set(args)
+    for name, value in args.items():
+        if isinstance(value, dict):
+            names.update(f"{name}.{inner}" for inner in _fields(value))
+    return frozenset(names)
+
+
+def _last_in_place(updates: Iterable[Update]) -> Update | None:
+    in_place = [update for update in updates if update.is_in_place]
+    return in_place[-1] if in_place else None
