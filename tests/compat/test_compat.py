@@ -1,4 +1,4 @@
-"""The public surface and the stored files of release 0.1.0 still work. See v0_1_0/README.md."""
+"""The public surface and the stored files of every release still work. See released/README.md."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ import subprocess
 import sys
 from pathlib import Path
 
-CHECK = Path(__file__).with_name("v0_1_0") / "check.py"
+CHECK = Path(__file__).with_name("released") / "check.py"
 
 
-def test_nothing_that_release_0_1_0_offered_is_broken(tmp_path: Path) -> None:
+def test_nothing_that_a_release_offered_is_broken(tmp_path: Path) -> None:
     # A subprocess, because the script changes sys.path and the environment.
     done = subprocess.run([sys.executable, CHECK], cwd=tmp_path, capture_output=True, text=True, check=False)
 
