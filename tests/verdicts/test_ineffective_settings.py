@@ -1,4 +1,4 @@
-"""A setting of a test either takes effect or is an error, at every entry point."""
+"""A setting of a test either takes effect or is reported, at every entry point."""
 
 import inspect
 from dataclasses import fields
@@ -8,10 +8,10 @@ import pytest
 from hypothesis import settings
 from hypothesis.stateful import rule
 from tests.harness.machine.till import Seller, Till
-from tests.messages import assert_message, raises_message
+from tests.messages import assert_any_message, assert_message, raises_message
 
 from sagaproof import AgentMachine, Script, ToolCall, explore
-from sagaproof._api.campaigns import campaign_of_call
+from sagaproof._api.campaigns import campaign_of_call, run_campaign
 from sagaproof._api.explored_test import ARGUMENTS, exploration_of
 from sagaproof._api.options import Options, merge_settings, read_project_options
 from sagaproof._api.subjects import subject_of_scenario
@@ -40,9 +40,18 @@ def reserves(world):
     return "completed"
 
 
-def errors_of(**arguments):
+def campaign_of(**arguments):
     test = explore(systems=["billing"], faults=1, families=["outage"], **arguments)(reserves)
-    return "\n".join(campaign_of_call(exploration_of(test), (), {}).errors)
+    return campaign_of_call(exploration_of(test), (), {})
+
+
+def errors_of(**arguments):
+    return "\n".join(campaign_of(**arguments).errors)
+
+
+def warnings_in(campaign):
+    assert not campaign.errors
+    return "\n".join(notice.text for notice in campaign.notices if notice.kind == "note")
 
 
 PATTERNS = {
@@ -51,12 +60,12 @@ PATTERNS = {
     "when": lambda glob: {f"{glob}=lost": bool},
     "best_effort": lambda glob: [glob],
     "delivery": lambda glob: {glob: "at-least-once"},
-    "independent": lambda glob: [("billing.*", glob)],
+    "independent": lambda glob: [glob],
 }
 
 
 @pytest.mark.parametrize("setting", PATTERNS)
-@pytest.mark.parametrize("glob", ["tools.resreve", "*.resreve", "billing.chrage", "biling.*"])
+@pytest.mark.parametrize("glob", ["*.resreve", "billing.chrage", "biling.*"])
 def test_a_glob_that_matches_nothing_is_an_error(setting, glob):
     assert f"{setting}= names {glob!r}" in errors_of(**{setting: PATTERNS[setting](glob)})
 
@@ -64,7 +73,24 @@ def test_a_glob_that_matches_nothing_is_an_error(setting, glob):
 @pytest.mark.parametrize("setting", PATTERNS)
 @pytest.mark.parametrize("glob", ["tools.reserve", "*.reserve", "tools.release"])
 def test_a_glob_may_name_a_function_that_only_a_run_wraps(setting, glob):
-    assert errors_of(**{setting: PATTERNS[setting](glob)}) == ""
+    assert warnings_in(campaign_of(**{setting: PATTERNS[setting](glob)})) == ""
+
+
+@pytest.mark.parametrize("setting", sorted(PATTERNS.keys() - {"delivery", "when"}))
+def test_a_function_that_no_run_wraps_is_a_warning(setting):
+    campaign = campaign_of(**{setting: PATTERNS[setting]("tools.resreve")})
+    assert f"{setting}= names 'tools.resreve'" in warnings_in(campaign)
+
+
+def test_a_condition_on_a_function_that_no_run_wraps_is_reported():
+    campaign = campaign_of(when={"tools.resreve=lost": bool})
+    assert not campaign.errors
+    assert any("tools.resreve" in notice.text for notice in campaign.notices)
+
+
+@pytest.mark.parametrize("globs", [["billing.get_*"], ["tools.resreve"], ["tools.*", "tools.reserve"]])
+def test_a_delivery_without_an_effect_is_an_error(globs):
+    assert f"delivery= names {globs[-1]!r}" in errors_of(delivery=dict.fromkeys(globs, "at-most-once"))
 
 
 @pytest.mark.parametrize(
@@ -76,18 +102,19 @@ def test_a_glob_may_name_a_function_that_only_a_run_wraps(setting, glob):
             {"attempts": {"tools.*": 3}, "skip_checks": {"retry-budgets": "no"}},
             ["attempts=", "retry-budgets"],
         ),
-        ({"delivery": {"billing.get_*": "at-most-once"}}, ["delivery=", "'billing.get_*'"]),
+        ({"independent": [("billing.*", "crm.*")]}, ["independent=", "'crm.*'"]),
+        ({"exclude": {"*=5o*": "a reason"}}, ["exclude=", "'5o*'"]),
         ({"crash": "real"}, ["crash='real'"]),
     ],
 )
-def test_a_setting_that_others_make_pointless_is_an_error(arguments, named):
-    assert_message(errors_of(**arguments), *named)
+def test_a_setting_that_others_make_pointless_is_a_warning(arguments, named):
+    assert_message(warnings_in(campaign_of(**arguments)), *named)
 
 
 @pytest.mark.parametrize(
     ("arguments", "named"),
     [
-        ({"exclude": {"*=5o*": "a reason"}}, ["'*=5o*'"]),
+        ({"exclude": {"*=5o3": "a reason"}}, ["'*=5o3'"]),
         ({"delivery": {"mail.send": "exactly-once"}}, ["'exactly-once'", "'mail.send'", "at-least-once"]),
         ({"delivery": ["mail.send"]}, ["delivery = ['mail.send']"]),
         ({"invariants": bool}, ["invariants="]),
@@ -100,12 +127,21 @@ def test_a_malformed_setting_is_rejected_by_the_decorator(arguments, named):
         explore(**arguments)(reserves)
 
 
-def test_a_misspelt_fixture_is_an_error(pytester):
+def test_a_test_with_settings_that_it_does_not_need_passes_with_warnings(pytester):
     pytester.makeini("[pytest]\nasyncio_default_fixture_loop_scope = function")
     pytester.makepyfile(
-        "from sagaproof import explore\n@explore(allow_fixtures=['tmp_pth'])\ndef test_it(tmp_path): pass"
+        """
+        from sagaproof import explore
+
+        @explore(level="basic", crash="real", attempts={"crm.*": 1}, allow_fixtures=["database"])
+        def test_it(world):
+            world.crm.add_ticket("9104")
+            world.direct.crm.get_ticket(ticket_id="9104")
+        """
     )
-    pytester.runpytest_inprocess().stdout.fnmatch_lines(["*allow_fixtures= names 'tmp_pth'*"])
+    result = pytester.runpytest_inprocess()
+    result.assert_outcomes(passed=1)
+    result.stdout.fnmatch_lines([f"*warning: {name}=*" for name in ("crash", "attempts", "allow_fixtures")])
 
 
 def test_the_delivery_of_a_test_comes_before_that_of_its_project(tmp_path):
@@ -130,7 +166,6 @@ def test_each_listing_of_the_arguments_agrees_with_the_declaration():
 @pytest.mark.parametrize(
     ("arguments", "named"),
     [
-        ({"attempts": {"billing.chrage": 2}}, ["attempts=", "'billing.chrage'"]),
         ({"settings": Settings(delivery={"mail.send": "at-most-once"})}, ["delivery=", "'mail.send'"]),
         ({"body": None, "agent": Seller, "redeliver": reserves}, ["redeliver=", "agent="]),
         ({"scripts": (SALE,)}, ["scripts=", "agent="]),
@@ -139,6 +174,12 @@ def test_each_listing_of_the_arguments_agrees_with_the_declaration():
 def test_a_scenario_is_checked_like_a_test(arguments, named):
     with raises_message(UsageError, *named):
         subject_of_scenario(Scenario("shop", "", ("billing",), **{"body": reserves, **arguments}))
+
+
+def test_a_glob_of_a_scenario_that_matches_nothing_is_a_warning():
+    scenario = Scenario("shop", "", ("billing",), body=reserves, attempts={"billing.chrage": 2})
+    campaign = run_campaign(subject_of_scenario(scenario), Settings(faults=1))
+    assert "attempts= names 'billing.chrage'" in warnings_in(campaign)
 
 
 class Shop(AgentMachine):
@@ -155,24 +196,36 @@ def shop(**attributes):
 @pytest.mark.parametrize(
     ("attributes", "named"),
     [
-        ({"invariants": [bool]}, ["world_invariants"]),
         ({"irreversable": ["sell"]}, ["'irreversible'"]),
         ({"setUp": staticmethod(bool)}, ["'set_up'"]),
         ({"level": "basic"}, ["options = {'level': 'basic'}"]),
-        ({"crash": "real"}, ["crash = 'real'"]),
+        ({"crash": "real"}, ["Mine.crash has no effect"]),
         ({"redeliver": True}, ["repeat_call"]),
         ({"max_examples": 10}, ["TestCase.settings"]),
         ({"options": {"crash": "real"}}, ["crash='real'"]),
         ({"options": {"workers": 2}}, ["workers=2"]),
         ({"options": {"runs": 10}}, ["max_examples"]),
+        ({"options": {"best_effort": ["tools.sell"]}}, ["best_effort=", "'tools.sell'"]),
+    ],
+)
+def test_a_machine_passes_and_reports_what_it_does_not_apply(attributes, named):
+    options = Shop.options | attributes.get("options", {})
+    campaign = shop(**attributes | {"options": options}).run(FEW).campaign("Mine")
+    assert_any_message(campaign.notes, *named)
+
+
+@pytest.mark.parametrize(
+    ("attributes", "named"),
+    [
+        ({"invariants": [bool]}, ["world_invariants"]),
+        ({"world_invariant": [bool]}, ["'world_invariants'"]),
         ({"options": {"independent": ["till.*"]}}, ["independent = "]),
         ({"options": {"promote": "all"}}, ["promote = 'all'"]),
         ({"options": {"delivery": {"till.sel": "at-least-once"}}}, ["'till.sell'"]),
-        ({"options": {**Shop.options, "best_effort": ["tools.sell"]}}, ["best_effort=", "'tools.sell'"]),
         ({"allow_hosts": "localhost"}, ["allow_hosts=['localhost']"]),
     ],
 )
-def test_a_machine_rejects_what_it_does_not_apply(attributes, named):
+def test_a_machine_rejects_ignored_assertions_and_invalid_settings(attributes, named):
     with raises_message(UsageError, *named):
         shop(**attributes).run(FEW)
 

@@ -16,8 +16,8 @@ from unittest import SkipTest
 
 from hypothesis import Verbosity, settings
 
-from sagaproof._api.ineffective import require_matches
-from sagaproof._api.machine_declaration import exploration_of_machine, unused_attributes
+from sagaproof._api.ineffective import check_patterns
+from sagaproof._api.machine_declaration import exploration_of_machine, option_warnings, unused_attributes
 from sagaproof._api.machine_results import RESULTS, MachineResult, failure_report, regression_test
 from sagaproof._api.machine_settings import announce, machine_settings, replay_settings
 from sagaproof._api.options import ProjectOptions, read_project_options
@@ -35,6 +35,7 @@ from sagaproof._machine.runner import failures_of
 from sagaproof._machine.session import SearchEnded, Session, Violation
 from sagaproof._machine.stages import stages_of
 from sagaproof._model.event import Called
+from sagaproof._model.notice import note
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
 from sagaproof._search.scenario import Scenario
@@ -261,7 +262,8 @@ class AgentMachine(AgentRules):
         if failures:
             raise failures[0]
         result.require_not_vacuous()
-        require_matches(session.trials.subject.patterns, session.trials.runner.world.state.operations)
+        operations = session.trials.runner.world.state.operations
+        session.notices += map(note, check_patterns(session.trials.subject.patterns, operations))
 
     @classmethod
     @contextmanager
@@ -270,11 +272,10 @@ class AgentMachine(AgentRules):
             require_version("AgentMachine", library, version(library), oldest)
         with cls._levels(stages_of) as levels:
             trials = levels[-1]
-            for name in unused_attributes(cls, AgentMachine):
-                trials.runner.note(
-                    f"{cls.__name__}.{name} is not a setting of a machine, and none of its methods uses it",
-                    f"the setting {name}",
-                )
+            for text in (*trials.subject.warnings, *option_warnings(cls.options)):
+                trials.runner.note(text)
+            for name, text in unused_attributes(cls, AgentMachine).items():
+                trials.runner.note(text, f"the setting {name}")
             for name in hidden_rules(cls):
                 trials.runner.note(
                     f"{cls.__name__}.{name} hides the built-in rule of that name, which therefore never "

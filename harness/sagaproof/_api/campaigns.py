@@ -11,7 +11,7 @@ from unittest import SkipTest
 
 from sagaproof._api.explored_test import Exploration, exploration_of
 from sagaproof._api.failure import CampaignFailed, failure_text
-from sagaproof._api.ineffective import require_matches
+from sagaproof._api.ineffective import check_patterns
 from sagaproof._api.options import (
     Options,
     ProjectOptions,
@@ -86,12 +86,13 @@ def run_campaign(
         campaign = explore(replace(subject, scripts=scripts), settings, world, on_progress, early=early)
     except SagaproofError as error:
         return failed_campaign(subject.name, settings, error)
+    Collector(campaign).note(*subject.warnings)
     for text in user_check_errors(subject.checks):
         Collector(campaign).error(text)
     if selection.script is None and not campaign.errors and not campaign.incomplete:
         # Only now are all wrapped functions known: a test may wrap a compensation when it needs it.
         try:
-            require_matches(subject.patterns, world.state.operations)
+            Collector(campaign).note(*check_patterns(subject.patterns, world.state.operations))
         except UsageError as error:
             Collector(campaign).error(f"{error.slug}: {error}")
     _require_injections(campaign)

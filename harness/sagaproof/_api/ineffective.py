@@ -1,4 +1,7 @@
-"""Reject the settings and patterns of a test that have no effect, because its author relies on them.
+"""Report the settings and patterns of a test that have no effect, because its author may rely on them.
+
+Most are warnings: tests share their options, and one that passed in a release has to keep passing. Only what
+no release has accepted is an error.
 
 Only what the test itself declares is checked. `[tool.sagaproof]` and the command line apply to many tests,
 so their values need not matter in each.
@@ -6,7 +9,7 @@ so their values need not matter in each.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import Final
 
@@ -16,6 +19,7 @@ from sagaproof._checks.builtin.retry_budgets import RetryBudgets
 from sagaproof._checks.campaign_check import Check
 from sagaproof._checks.catalogue import TRAITS
 from sagaproof._checks.mistakes import Mistake
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import Operation
 from sagaproof._search.subject import Pattern
 from sagaproof.errors import UsageError, suggest
@@ -23,71 +27,81 @@ from sagaproof.errors import UsageError, suggest
 _FIRST_MATCH_APPLIES: Final = frozenset({"attempts", "delivery"})
 
 
-def require_effective_settings(
-    exploration: Exploration, checks: Sequence[Check], project: ProjectOptions, *, restarts: bool
-) -> None:
-    """Raise `UsageError` for a setting that another setting of the same test makes pointless."""
-    own = exploration.settings()
-    if own.crash == "real" and not restarts:
-        raise UsageError(
-            "crash='real' has no effect, because no crash is injected",
-            where=exploration.name,
-            advice="Pass recover= or redeliver= to enable crashes, or remove it.",
-        )
+def require_known_problems(exploration: Exploration) -> None:
+    """Raise `UsageError` if `accept` names something that is not a problem."""
     problems = {*map(str, Mistake), *(check.slug for check in exploration.checks)}
     problems |= {slug for slug, traits in TRAITS.items() if traits.mistake is None}
-    for problem in sorted(own.accepted_ids - problems):
+    for problem in sorted(exploration.settings().accepted_ids - problems):
         raise UsageError(
             f"accept= names {problem!r}, which is not the id of a problem",
             where=exploration.name,
             advice=suggest(problem, problems),
         )
+
+
+def setting_warnings(
+    exploration: Exploration, checks: Sequence[Check], project: ProjectOptions, *, restarts: bool
+) -> Iterator[str]:
+    """Yield a warning for each setting that can have no effect, whatever the saga calls."""
+    own = exploration.settings()
+    if own.crash == "real" and not restarts:
+        yield (
+            "crash='real' has no effect, because no crash is injected. "
+            "Pass recover= or redeliver= to enable crashes, or remove it."
+        )
+    for setting, entries in (("exclude", own.exclude), ("when", own.when)):
+        for entry in entries:
+            if not any(fnmatchcase(name, entry.fault) for name in FAULTS):
+                yield f"{setting}= names {entry.fault!r}, which matches no fault. Correct or remove it."
     if not exploration.attempts:
         return
     budgets = [check for check in checks if check.slug == RetryBudgets.slug]
-    if not budgets:
-        raise UsageError(
-            f"attempts= has no effect, because the check {RetryBudgets.slug} is skipped",
-            where=exploration.name,
-            advice="Remove one of the two.",
-        )
     # The project may raise the default level of a test with saga=.
     in_project = exploration.settings(below=[project])
-    if not own.profile.select(budgets) and not in_project.profile.select(budgets):
-        raise UsageError(
-            f"attempts= has no effect at level {in_project.level}, which does not check retries",
-            where=exploration.name,
-            advice="Pass level='strict', or remove it.",
+    if not budgets:
+        yield (
+            f"attempts= has no effect, because the check {RetryBudgets.slug} is skipped. "
+            "Remove one of the two."
+        )
+    elif not own.profile.select(budgets) and not in_project.profile.select(budgets):
+        yield (
+            f"attempts= has no effect at level {in_project.level}, which does not check retries. "
+            "Pass level='strict', or remove it."
         )
 
 
-def require_fixtures(exploration: Exploration, fixtures: Collection[str]) -> None:
-    """Raise `UsageError` if `allow_fixtures` names something that is not among the fixtures of the test."""
+def fixture_warnings(exploration: Exploration, fixtures: Collection[str]) -> list[str]:
+    """Return a warning for each name in `allow_fixtures` that is not among the fixtures of the test."""
     allowed = exploration.allow_fixtures
-    for name in () if isinstance(allowed, bool) else sorted(allowed):
-        if name not in fixtures:
-            raise UsageError(
-                f"allow_fixtures= names {name!r}, which is not a fixture of this test",
-                where=exploration.name,
-                advice=suggest(name, fixtures),
-            )
+    return [
+        f"allow_fixtures= names {name!r}, which is not a fixture of this test. {suggest(name, fixtures)}"
+        for name in (() if isinstance(allowed, bool) else sorted(allowed))
+        if name not in fixtures
+    ]
 
 
 def patterns_of(exploration: Exploration) -> tuple[Pattern, ...]:
     """Return the globs of operations in the settings of a test."""
-    own = exploration.settings()
-    independent: list[str] = []
-    for entry in exploration.independent:
-        independent += [entry] if isinstance(entry, str) else entry
+    own, where = exploration.settings(), exploration.name
     globs = {
         "exclude": [exclusion.operation for exclusion in own.exclude],
         "when": [condition.operation for condition in own.when],
         "attempts": list(exploration.attempts),
         "best_effort": list(own.best_effort),
-        "delivery": [glob for glob, _ in own.delivery],
-        "independent": independent,
+        "independent": [entry for entry in exploration.independent if isinstance(entry, str)],
     }
-    return tuple(Pattern(setting, glob, exploration.name) for setting in globs for glob in globs[setting])
+    paired = [glob for entry in exploration.independent if not isinstance(entry, str) for glob in entry]
+    # 0.1.0 accepts any glob in a scenario, in a pair or for wrapped functions. It has no `delivery`.
+    is_scenario = exploration.base is not None
+    return (
+        *(
+            Pattern(setting, glob, where, must_match=not is_scenario and not glob.startswith("tools."))
+            for setting in globs
+            for glob in globs[setting]
+        ),
+        *(Pattern("independent", glob, where, must_match=False) for glob in paired),
+        *(Pattern("delivery", glob, where, must_match=True) for glob, _ in own.delivery),
+    )
 
 
 def early_patterns(patterns: Iterable[Pattern], systems: Collection[str], *, restarts: bool) -> list[Pattern]:
@@ -105,17 +119,18 @@ def early_patterns(patterns: Iterable[Pattern], systems: Collection[str], *, res
     return early
 
 
-def require_matches(patterns: Iterable[Pattern], operations: Mapping[str, Operation]) -> None:
-    """Raise `UsageError` for the first pattern that applies to none of the operations."""
+def check_patterns(patterns: Iterable[Pattern], operations: Mapping[str, Operation]) -> list[str]:
+    """Return a warning for each pattern that applies to none of the operations, or raise `UsageError`."""
+    warnings = []
     taken: dict[str, set[str]] = {setting: set() for setting in _FIRST_MATCH_APPLIES}
-    for setting, glob, where in patterns:
+    for setting, glob, where, must_match in patterns:
         matched = {name for name in operations if fnmatchcase(name, glob)}
         if not matched and glob != "*":
-            raise UsageError(
-                f"{setting}= names {glob!r}, which is not an operation of this test",
-                where=where,
-                advice=suggest(glob, operations),
-            )
+            text = f"{setting}= names {glob!r}, which is not an operation of this test"
+            advice = suggest(glob, operations)
+            if must_match:
+                raise UsageError(text, where=where, advice=advice)
+            warnings.append(f"{text}. {advice}")
         if setting == "delivery" and not any(operations[name].writes for name in matched):
             raise UsageError(
                 f"delivery= names {glob!r}, which matches no write",
@@ -124,9 +139,10 @@ def require_matches(patterns: Iterable[Pattern], operations: Mapping[str, Operat
             )
         if setting in taken and matched:
             if matched <= taken[setting]:
-                raise UsageError(
-                    f"{setting}= names {glob!r}, but an earlier glob matches all of its operations",
-                    where=where,
-                    advice="The first glob that matches applies, so put the more specific one first.",
-                )
+                text = f"{setting}= names {glob!r}, but an earlier glob matches all of its operations"
+                advice = "The first glob that matches applies, so put the more specific one first."
+                if setting == "delivery":
+                    raise UsageError(text, where=where, advice=advice)
+                warnings.append(f"{text}. {advice}")
             taken[setting] |= matched
+    return warnings

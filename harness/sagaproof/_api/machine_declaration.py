@@ -1,4 +1,4 @@
-"""Convert the class attributes of an `AgentMachine` to an `Exploration`, and reject those it cannot apply."""
+"""Convert the class attributes of an `AgentMachine` to an `Exploration`, and report those it cannot apply."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from hypothesis import settings
 
 from _sagaproof_options import CAMPAIGN_OPTIONS
 from sagaproof._api.explored_test import ARGUMENTS, Exploration, exploration_of_scenario, parse_arguments
+from sagaproof._api.options import validate
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.script import Script
 from sagaproof.errors import SagaproofError, UsageError
@@ -43,6 +44,9 @@ _OPTIONS: Final = frozenset({"promote", *(option.name for option in CAMPAIGN_OPT
 _HYPOTHESIS: Final = frozenset({"settings", *inspect.signature(settings).parameters} - {"parent"})
 _OWN_ATTRIBUTES: Final = ("tools", "irreversible", "world_invariants", "options", "scenario", "set_up")
 _SETTINGS: Final = frozenset({*ARGUMENTS, *_OWN_ATTRIBUTES, *_OPTIONS, *_HYPOTHESIS})
+_ASSERTIONS: Final = frozenset({"invariants", "world_invariants", "checks"})
+"""The settings that must not be ignored: a machine would pass although the user's own assertion fails."""
+
 _SIMILARITY_MIN: Final = 0.8
 _DATA: Final = (str, int, float, list, tuple, dict, set, frozenset)
 
@@ -58,6 +62,8 @@ def exploration_of_machine(machine: Any, base: type) -> Exploration:
         name: getattr(machine, name) for name in ARGUMENTS if name in declared and hasattr(base, name)
     }
     options = {name: value for name, value in machine.options.items() if name != "promote"}
+    validate(options, where)
+    options = {name: value for name, value in options.items() if not _is_ignored(name, value)}
     if "accept" in declared and not callable(machine.accept):  # it may be a rule of that name
         if "accept" in options:
             raise UsageError("accept is set twice", where=where, advice="Remove it from options.")
@@ -84,9 +90,29 @@ def exploration_of_machine(machine: Any, base: type) -> Exploration:
     return replace(exploration, invariants=(*exploration.invariants, *machine.world_invariants))
 
 
-def unused_attributes(machine: type, base: type) -> list[str]:
-    """Return the attributes that look like settings but are not. Other code may still use them."""
-    return [name for name, value in _strays(machine, base).items() if isinstance(value, _DATA)]
+def unused_attributes(machine: type, base: type) -> dict[str, str]:
+    """Describe the attributes that look like settings but are not, by name. Other code may still use them."""
+    texts = {
+        name: f"{machine.__name__}.{name} is not a setting of a machine, and none of its methods uses it"
+        for name, value in _strays(machine, base).items()
+        if isinstance(value, _DATA)
+    }
+    for name, value, meant in _misnamed(machine, base):
+        texts[name] = f"{machine.__name__}.{name} has no effect on a machine. {_advice(meant, value)}"
+    return texts
+
+
+def option_warnings(options: Mapping[str, Any]) -> list[str]:
+    """Return a warning for each option of `@explore` that a machine does not apply."""
+    return [
+        f"the option {name}={value!r} has no effect on a machine. {_NOT_APPLIED[name]}"
+        for name, value in options.items()
+        if _is_ignored(name, value)
+    ]
+
+
+def _is_ignored(option: str, value: Any) -> bool:
+    return option in _NOT_APPLIED and value is not None and (option, value) != ("crash", "simulated")
 
 
 def _declared(machine: type, base: type) -> dict[str, Any]:
@@ -129,7 +155,19 @@ def _belongs_to_hypothesis(value: object) -> bool:
 
 
 def _check_names(machine: type, base: type) -> None:
-    """Reject an attribute that is named like a setting, or nearly so, and that nothing reads."""
+    """Reject assertions under a name that nothing reads."""
+    for name, value, meant in _misnamed(machine, base):
+        entries = value if _is_list(value) else [value]
+        if meant in _ASSERTIONS and any(callable(one) or hasattr(one, "slug") for one in entries):
+            raise UsageError(
+                f"{name} = {value!r} has no effect on a machine",
+                where=machine.__name__,
+                advice=_advice(meant, value),
+            )
+
+
+def _misnamed(machine: type, base: type) -> Iterator[tuple[str, Any, str]]:
+    """Yield each attribute that nothing reads, with its value and the setting that its name resembles."""
     strays = _strays(machine, base)
     if isinstance(crash := getattr(machine, "crash", None), str):  # otherwise it is the rule of that name
         strays["crash"] = crash
@@ -140,19 +178,19 @@ def _check_names(machine: type, base: type) -> None:
         (meant,) = similar
         if inspect.isfunction(value) and meant not in {"set_up", "agent", "recover", "claim"}:
             continue  # a helper method, since no other setting is a function
-        if meant in _NOT_APPLIED:
-            advice = _NOT_APPLIED[meant]
-        elif meant in _OPTIONS:
-            advice = f"Write options = {{{meant!r}: {value!r}}}."
-        elif meant in _HYPOTHESIS:
-            advice = _BUDGET
-        else:
-            advice = f"Did you mean {meant!r}?"
-        raise UsageError(
-            f"{name} = {value!r} has no effect on a machine",
-            where=machine.__name__,
-            advice=f"{advice} If the attribute is your own, start its name with an underscore.",
-        )
+        yield name, value, meant
+
+
+def _advice(meant: str, value: Any) -> str:
+    if meant in _NOT_APPLIED:
+        advice = _NOT_APPLIED[meant]
+    elif meant in _OPTIONS:
+        advice = f"Write options = {{{meant!r}: {value!r}}}."
+    elif meant in _HYPOTHESIS:
+        advice = _BUDGET
+    else:
+        advice = f"Did you mean {meant!r}?"
+    return f"{advice} If the attribute is your own, start its name with an underscore."
 
 
 def _check_options(where: str, options: Any) -> None:
@@ -160,17 +198,10 @@ def _check_options(where: str, options: Any) -> None:
         raise UsageError(
             f"options = {options!r} is not valid", where=where, advice='Write options = {"level": "basic"}.'
         )
-    for name, value in options.items():
-        if name in _NOT_APPLIED and value is not None and (name, value) != ("crash", "simulated"):
-            raise UsageError(
-                f"the option {name}={value!r} has no effect on a machine",
-                where=where,
-                advice=_NOT_APPLIED[name],
-            )
+    for name in options:
         if name in ARGUMENTS or name in _OWN_ATTRIBUTES:
-            raise UsageError(
-                f"there is no option {name!r}", where=where, advice=f"Write {name} = ... in the class."
-            )
+            advice = _NOT_APPLIED.get(name, f"Write {name} = ... in the class.")
+            raise UsageError(f"there is no option {name!r}", where=where, advice=advice)
     promote = options.get("promote", 0)
     if type(promote) is not int or promote < 0:
         raise UsageError(

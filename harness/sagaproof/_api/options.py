@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
-from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any
 
@@ -152,6 +151,7 @@ def _exclusion(pattern: str, reason: str) -> Exclusion:
 def _split_pattern(pattern: str, complaint: str) -> tuple[str, str]:
     """Return the operation glob and the fault glob of `mail.send=503`, `mail.send` or `*=503`."""
     operation, _, fault = map(str.strip, pattern.partition("="))
-    if fault and not any(fnmatchcase(name, fault) for name in FAULTS):
+    is_glob = any(character in fault for character in "*?[")  # one that matches nothing gets a warning
+    if fault and fault not in FAULTS and not is_glob:
         raise UsageError(f"{pattern!r} {complaint}", advice=suggest(fault, FAULTS))
     return operation or "*", fault or "*"

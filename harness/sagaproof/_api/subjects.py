@@ -10,10 +10,11 @@ from typing import Any
 
 from sagaproof._api.explored_test import Exploration, exploration_of_scenario, no_set_up
 from sagaproof._api.ineffective import (
+    check_patterns,
     early_patterns,
     patterns_of,
-    require_effective_settings,
-    require_matches,
+    require_known_problems,
+    setting_warnings,
 )
 from sagaproof._api.options import ProjectOptions, merge_hosts
 from sagaproof._api.registry import systems
@@ -121,9 +122,10 @@ def _subject(
     known = world.state.systems
     checks = _checks(exploration)
     _check_hosts(exploration, known)
-    require_effective_settings(exploration, checks, options, restarts=driver.restarts)
+    require_known_problems(exploration)
     patterns = patterns_of(exploration)
-    require_matches(early_patterns(patterns, known, restarts=driver.restarts), world.state.operations)
+    # Only its errors matter here. The warnings are collected after the runs, for all patterns.
+    check_patterns(early_patterns(patterns, known, restarts=driver.restarts), world.state.operations)
     return Subject(
         name,
         driver,
@@ -137,6 +139,7 @@ def _subject(
         sometimes=_sometimes(exploration.sometimes, exploration.scripts),
         host=host,
         patterns=patterns,
+        warnings=tuple(setting_warnings(exploration, checks, options, restarts=driver.restarts)),
     )
 
 

@@ -14,7 +14,7 @@ import pytest
 from sagaproof._api.campaigns import failed_campaign, plan_did_not_apply, run_campaign
 from sagaproof._api.explored_test import Exploration, exploration_of
 from sagaproof._api.failure import CampaignFailed, failure_text, first_line
-from sagaproof._api.ineffective import require_fixtures
+from sagaproof._api.ineffective import fixture_warnings
 from sagaproof._api.machine_settings import invoked
 from sagaproof._api.options import merge_hosts
 from sagaproof._api.progress import ProgressLine
@@ -257,7 +257,6 @@ class PytestSession:
         try:
             options = self.options
             settings = options.settings_for(exploration)
-            require_fixtures(exploration, item.fixturenames)
             if runs is not None and settings.executor:
                 raise UsageError(
                     "an executor cannot rebuild the fixtures of a test",
@@ -289,6 +288,7 @@ class PytestSession:
         finally:
             self._running = None
             world.close()
+        Collector(campaign).note(*fixture_warnings(exploration, item.fixturenames))
         Collector(campaign).add(*skipped_checks(exploration.skip_checks))
         return campaign
 

@@ -21,18 +21,23 @@ from sagaproof._world.system import System
 
 
 class Pattern(NamedTuple):
-    """A glob of operations, the setting that has it, and the test that declares it."""
+    """A glob of operations, the setting that has it, and the test that declares it.
+
+    Matching nothing is an error if it `must_match`, and otherwise a warning.
+    """
 
     setting: str
     glob: str
     where: str
+    must_match: bool
 
 
 @dataclass(frozen=True, slots=True)
 class Subject:
     """A saga with its driver, systems and checks.
 
-    `hosts` gives a system additional host names. Each of `patterns` must match an operation.
+    `hosts` gives a system additional host names. Each of `patterns` should match an operation. `warnings`
+    are about settings without an effect.
     """
 
     name: str
@@ -47,6 +52,7 @@ class Subject:
     sometimes: Sequence[Sometimes] = ()
     host: HostedTest | None = None
     patterns: tuple[Pattern, ...] = ()
+    warnings: tuple[str, ...] = ()
 
     def all_scripts(self) -> Iterator[Script]:
         """Each script, followed by its variants that are abandoned after each call."""
