@@ -5,7 +5,17 @@ import sys
 
 import pytest
 
-OPTIONAL = {"coverage", "httpx", "hypothesis", "jinja2", "respx", "rich", "sagaproof.saga.runtime", "typer"}
+OPTIONAL = {
+    "coverage",
+    "faker",
+    "httpx",
+    "hypothesis",
+    "jinja2",
+    "respx",
+    "rich",
+    "sagaproof.saga.runtime",
+    "typer",
+}
 
 CAMPAIGN = """
 from tests.bench.peers.with_sagaproof import BUGS, Settings, explored

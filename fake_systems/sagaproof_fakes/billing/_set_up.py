@@ -35,15 +35,19 @@ class SetUp(Customers, Payments, CreditBatches):
         name: str | None = None,
         email: str | None = None,
         currency: str = "usd",
+        locale: str | None = None,
     ) -> dict[str, Any]:
-        """Add a customer. A missing name or address is generated deterministically."""
+        """Add a customer. A missing name or address is generated deterministically.
+
+        With a `locale`, such as "ja_JP", the name comes from Faker.
+        """
         exponent(currency)
         number = len(self.customers) + 1
         row = {
             "id": self._new_id(self.customers, "cus", id),
             "status": "active",
-            "name": name or person(number).name,
-            "email": email or person(number).email,
+            "name": name or person(number, locale).name,
+            "email": email or person(number, locale).email,
             "currency": currency.lower(),
             "reference": None,
         }

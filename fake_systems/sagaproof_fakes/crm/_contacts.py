@@ -20,12 +20,20 @@ class Contacts(Records):
     contacts = Table(gone=ARCHIVED, volatile=STAMPS)
 
     def add_contact(
-        self, contact_id: str | None = None, *, name: str | None = None, email: str | None = None
+        self,
+        contact_id: str | None = None,
+        *,
+        name: str | None = None,
+        email: str | None = None,
+        locale: str | None = None,
     ) -> Row:
-        """Add a contact and return its row. Missing values are generated deterministically."""
+        """Add a contact and return its row. Missing values are generated deterministically.
+
+        With a `locale`, such as "ja_JP", the name comes from Faker.
+        """
         key = self._new_id(self.contacts, "con", contact_id)
         if name is None or email is None:
-            made_up = self._somebody_new()
+            made_up = self._somebody_new(locale)
             name, email = name or made_up.name, email or made_up.email
         return self._insert(self.contacts, {"id": key, "name": name, "email": email})
 
@@ -96,11 +104,11 @@ class Contacts(Records):
     def _with_address(self) -> list[Row]:
         return [row for row in self.contacts.rows.values() if row["email"] and not row.get("archived")]
 
-    def _somebody_new(self) -> Person:
+    def _somebody_new(self, locale: str | None) -> Person:
         n = len(self.contacts) + 1
-        while self._with_email(person(n).email):
+        while self._with_email(person(n, locale).email):
             n += 1
-        return person(n)
+        return person(n, locale)
 
     def _write(self, table: Table, row: Row, **fields: Any) -> Row:
         """Set fields of a row; its version rises only if one of them is different."""

@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple
 from hypothesis.strategies import SearchStrategy
 
 from sagaproof._machine.known_values import VALUES_MAX, KnownValues, Label, is_id, nouns, unique
+from sagaproof._machine.realistic_values import RECIPIENTS, TEXTS, realistic_values
 from sagaproof._machine.schemas import ArgumentSchema, CannotGenerate, schema_of
 from sagaproof._model.script import Answer, Script, ToolCall, calls_of
 
@@ -23,8 +24,6 @@ EDGES: Final = (1, 0, -1, 10**9)
 """Amounts on whose validity sagas and services often disagree."""
 
 _NUMBERS: Final = ("integer", "number")
-_ADDRESSES: Final = frozenset({"to", "recipient", "email"})
-_TEXTS: Final = frozenset({"text", "body", "subject", "message", "reason", "note", "comment", "description"})
 _DATES: Final = ("2026-02-02", "2026-02-09")
 """Four and five weeks after the virtual clock starts."""
 
@@ -48,6 +47,7 @@ class Argument(NamedTuple):
         is_guess: Nothing is known about the values, so a fitting result of an earlier call is preferred.
         is_optional: A plausible call omits it.
         type: Its JSON type, if that is known.
+        realistic: Made-up names, addresses or texts, for calls with other arguments.
     """
 
     values: tuple[Any, ...]
@@ -56,6 +56,7 @@ class Argument(NamedTuple):
     is_guess: bool = False
     is_optional: bool = False
     type: Any = None
+    realistic: tuple[str, ...] = ()
 
     def suits(self, value: Any) -> bool:
         """Return whether a value has the type of this argument."""
@@ -107,6 +108,10 @@ class Arguments:
     def argument(self, label: Label, schema: ArgumentSchema, seen: Sequence[Any] = ()) -> Argument:
         """Return the values of one argument. `seen` are those in scripts."""
         argument = self._candidates(label, schema, seen, 0)._replace(type=schema.type)
+        if not argument.is_listed and all(isinstance(value, str) for value in argument.values):
+            realistic = realistic_values(label.name, schema.format)
+            fitting = (value for value in realistic if schema.is_plain or schema.accepts(value))
+            argument = argument._replace(realistic=tuple(fitting))
         if schema.is_plain:
             return argument
         if label not in self._generators:
@@ -145,10 +150,10 @@ class Arguments:
         if not seen:
             known = [*known[:1], *_dates(name, schema), *known[1:]]
         if not known and not seen:
-            if name.rpartition("_")[2] in _ADDRESSES or schema.format == "email":
+            if name.rpartition("_")[2] in RECIPIENTS or schema.format == "email":
                 known = _of_type(self._known.matching(Label("email", "")), "string", converts=False)
                 known = known or ["kim@example.test"]
-            elif name in _TEXTS:
+            elif name in TEXTS:
                 known = [name]
             else:
                 ids = _of_type(self._known.ids(), "string", converts=schema.type is None and is_id(name))

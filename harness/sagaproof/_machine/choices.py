@@ -176,7 +176,7 @@ def _varied(draw: Draw, signature: Signature, args: dict[str, Any], run: LiveRun
         if generator is not None and draw.one_of((False, True)):
             args[name] = draw.value(generator)
         else:
-            args[name] = draw.one_of(_values(name, signature[name], run))
+            args[name] = draw.one_of([*_values(name, signature[name], run), *signature[name].realistic])
     return args
 
 
