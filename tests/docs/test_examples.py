@@ -60,13 +60,13 @@ def test_transcripts_and_their_run_counts(page, walk, name):
 
 
 @integration
-def test_readme_alone_leads_from_an_audit_to_a_passing_suite(page, walk):
-    readme = page("README.md")
-    walk.take(readme)
-    assert " 2 passed" in walk.pytest()
+def test_readme(page, walk):
+    walk.take(page("README.md"))
+    assert 'class="grid"' in (walk.pytester.path / "report/report.html").read_text(encoding="utf-8")
 
-    walk.write(last_version(readme, "checkout.py"))
-    assert "[unknown-outcome]" in walk.pytest()
+    # Use a subprocess, so that the Hypothesis state of this process stays untouched.
+    machine = walk.pytester.runpytest_subprocess("test_agent.py", "-p", "_sagaproof_pytest")
+    assert "[compensation-after-pivot]" in str(machine.stdout)
 
 
 def test_every_python_block_of_a_guide_is_a_file(page):
