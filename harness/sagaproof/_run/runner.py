@@ -129,6 +129,10 @@ class Runner:
         """Add the cases that the saga logs to later histories, and with `keep_errors` its other errors."""
         self._env.watch_logs(keep_errors=keep_errors)
 
+    def keep_logged_errors(self, *, keep: bool) -> None:
+        """Change `keep_errors` of `watch_logs`, for runs at another level."""
+        self._env.error_log.keeps_errors = keep
+
     def notices(self) -> list[Notice]:
         """Return what the user should know about the runs so far, although no check judges it."""
         return self._env.notices()
