@@ -4,6 +4,8 @@ A plain run makes the tool calls of one of the machine's examples without faults
 responses of the model and the services are canned at the HTTP transport. The cost of an example is the whole
 time of the machine, with its probes, shrinking and systematic runs, divided by its examples.
 
+It also counts the runs that a default `@explore` of an agent on four services needs for its problems.
+
 It stores the results and updates the benchmark page.
 """
 
@@ -19,11 +21,13 @@ import httpx
 import httpx2
 from hypothesis import seed, settings
 from tests.bench.markdown import PAGE, table_of, with_part
-from tests.bench.measured_agents import STACKS, behind_runtime, first_draft, set_up
+from tests.bench.measured_agents import STACKS, behind_runtime, first_draft, on_four_services, set_up
 from tests.bench.provenance import stamp
 from tests.bench.rounds import Benchmark, measure
 
 from sagaproof import AgentMachine, agents
+from sagaproof._api.campaigns import campaign_of_call
+from sagaproof._api.explored_test import exploration_of
 from sagaproof._api.machine_results import RESULTS as MACHINES
 from sagaproof._drivers.frameworks.messages import PROMPT
 from sagaproof._intercept.dispatcher import Dispatcher
@@ -31,10 +35,13 @@ from sagaproof._machine.profiles import usual
 from sagaproof._machine.run_script import Found
 from sagaproof._machine.session import Session
 from sagaproof._model.plan import EMPTY
+from sagaproof._run.runner import Runner
+from sagaproof._search.first_problem import FirstProblem
 
 RESULTS = Path(__file__).with_name("results") / "agent_cost.json"
 VERSIONS = {"first draft": first_draft, "behind the runtime": behind_runtime}
 PLAIN_RUNS = 40
+FIRST_PROBLEM_RUNS_MAX = 250
 
 
 def searched(machine, how):
@@ -156,7 +163,42 @@ def table(found):
     return table_of(head, rows)
 
 
+def explored(stack, *, gives_up):
+    """Count all runs of a default `@explore`, including those that estimate its size or confirm a finding."""
+    runs, first, run, offer = 0, None, Runner.run, FirstProblem.offer
+
+    def counting(*arguments, **keywords):
+        nonlocal runs
+        runs += 1
+        return run(*arguments, **keywords)
+
+    def noticing(search, script, result):
+        nonlocal first
+        offer(search, script, result)
+        if search.found and first is None:
+            first = runs
+
+    with patch.object(Runner, "run", counting), patch.object(FirstProblem, "offer", noticing):
+        campaign = campaign_of_call(exploration_of(on_four_services(stack, gives_up=gives_up)), (), {})
+    assert campaign.status == "findings", campaign.notices
+    return {"first_problem": first, "verdict": runs, "level": campaign.settings.level}
+
+
+def publish_explored():
+    head = ["agent", "runs to the first problem", "runs to the verdict", "level"]
+    rows = [
+        [f"{name}, {model}", *map(str, explored(stack, gives_up=gives_up).values())]
+        for name, stack in STACKS.items()
+        for model, gives_up in (("may give up", True), ("plays the whole script", False))
+    ]
+    text = table_of(head, rows)
+    print(text)
+    PAGE.write_text(with_part(PAGE.read_text(encoding="utf-8"), "default explore", text), encoding="utf-8")
+    stamp(PAGE, "default explore")
+
+
 if __name__ == "__main__":
+    publish_explored()
     results = measured(STACKS, seeds=3)
     print(table(results))
     RESULTS.write_text(json.dumps(results, indent=1) + "\n", encoding="utf-8")

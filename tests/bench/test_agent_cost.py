@@ -15,3 +15,11 @@ def test_the_benchmark_runs():
     assert fixed["first_problem"] is None
     assert min(draft["first_problem"], draft["plain"], fixed["plain"]) > 0
     assert "| loop, behind the runtime |" in agent_cost.table(found)
+
+
+@pytest.mark.parametrize("gives_up", [True, False])
+def test_a_default_explore_finds_the_first_problem_early(gives_up):
+    figures = agent_cost.explored(chat_loop, gives_up=gives_up)
+
+    assert figures["first_problem"] <= agent_cost.FIRST_PROBLEM_RUNS_MAX
+    assert figures["level"] == "basic"

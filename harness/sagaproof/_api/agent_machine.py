@@ -33,13 +33,13 @@ from sagaproof._machine.rules import AgentRules
 from sagaproof._machine.run_script import Trial, Trials, kind_of
 from sagaproof._machine.runner import failures_of
 from sagaproof._machine.session import SearchEnded, Session, Violation
-from sagaproof._machine.stages import stages_of
 from sagaproof._model.event import Called
 from sagaproof._model.notice import note
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
+from sagaproof._search.stages import stages_of
 from sagaproof._search.subject import Subject, runner_of
 from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._versions import require_version

@@ -66,6 +66,8 @@ def run_campaign(
     world: WorldHandle | None = None,
     on_progress: Callable[[Progress], None] | None = None,
     early: EarlyReport | None = None,
+    staged_above: int | None = None,
+    forecasts: bool = False,
 ) -> Campaign:
     """Explore or replay a subject. Harness errors are recorded in the returned campaign.
 
@@ -83,13 +85,22 @@ def run_campaign(
                 else _parse_beside(selection.beside, subject, scripts[0], world)
             )
             return replay_plan(subject, settings, plan, scripts[0], world, beside=beside)
-        campaign = explore(replace(subject, scripts=scripts), settings, world, on_progress, early=early)
+        campaign = explore(
+            replace(subject, scripts=scripts),
+            settings,
+            world,
+            on_progress,
+            early=early,
+            staged_above=staged_above,
+            forecasts=forecasts,
+        )
     except SagaproofError as error:
         return failed_campaign(subject.name, settings, error)
     Collector(campaign).note(*subject.warnings)
     for text in user_check_errors(subject.checks):
         Collector(campaign).error(text)
-    if selection.script is None and not campaign.errors and not campaign.incomplete:
+    is_whole = selection.script is None and campaign.settings.level == settings.level
+    if is_whole and not campaign.errors and not campaign.incomplete:
         # Only now are all wrapped functions known: a test may wrap a compensation when it needs it.
         try:
             Collector(campaign).note(*check_patterns(subject.patterns, world.state.operations))
@@ -158,7 +169,9 @@ def campaign_of_call(
         subject = subject_of_test(exploration, exploration.name, arguments, world, options, runs=runs)
     except SagaproofError as error:
         return failed_campaign(exploration.name, settings, error)
-    campaign = run_campaign(subject, settings, Selection(plan), world=world)
+    campaign = run_campaign(
+        subject, settings, Selection(plan), world=world, staged_above=exploration.staged_above(settings)
+    )
     Collector(campaign).add(*skipped_checks(exploration.skip_checks))
     world.close()
     return campaign

@@ -128,7 +128,8 @@ def explore(
 
     Keyword Args:
         level: How much to test: "basic", "standard" or "strict". The default is "strict", or "basic" with
-            `saga`. The other options apply on top of it.
+            `saga`. The other options apply on top of it. Without a level, a test with very many plans
+            searches the lower levels first, and stops at one that fails.
         best_effort: Globs of operations that may fail without failing the saga. They need no compensation
             and are no pivot, but must not be duplicated.
         delivery: For writes without an idempotency key, by operation glob: `{"mail.send": "at-least-once"}`.

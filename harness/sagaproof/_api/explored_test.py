@@ -23,6 +23,7 @@ from sagaproof._checks.campaign_check import CampaignCheck, Check
 from sagaproof._checks.protocol import RunCheck
 from sagaproof._drivers.celery_task import CeleryTask, task_of
 from sagaproof._drivers.engines.temporal.workflow_class import WorkflowClass, workflow_of
+from sagaproof._drivers.frameworks.factory import Factory
 from sagaproof._drivers.saga_call import saga_of
 from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.world_handle import WorldHandle
@@ -30,6 +31,7 @@ from sagaproof._model.event import Called
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
+from sagaproof._search.stages import LONG_PLANS, LONG_PLANS_OF_SLOW_RUNS, stages_of
 from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._wire.declarations import Route
 from sagaproof._wire.vendor import DialectSpec
@@ -169,6 +171,17 @@ class Exploration:
             layers.insert(0, Options(level="basic"))
         own = merge_settings(layers[: len(layers) - len(above)], base=self.base)
         return self.with_conditions(override(merge_settings(layers, base=self.base), own))
+
+    def staged_above(self, settings: Settings, *layers: Options | ProjectOptions) -> int | None:
+        """Return the number of plans above which lower levels go first, or None if they never do.
+
+        `layers` are the options besides its own that went into `settings`.
+        """
+        has_level = any(getattr(layer, "level", None) for layer in (self.options, *layers))
+        if has_level or len(stages_of(settings)) == 1:
+            return None
+        is_slow = isinstance(self.agent, Factory) or (settings.crash == "real" and self.recover is not None)
+        return LONG_PLANS_OF_SLOW_RUNS if is_slow else LONG_PLANS
 
     def with_conditions(self, settings: Settings) -> Settings:
         """Return the settings with the conditions of `when=`."""

@@ -1,4 +1,4 @@
-"""Format the progress of a campaign, and its first problem."""
+"""Format the progress of a campaign, its expected time and its first problem."""
 
 from __future__ import annotations
 
@@ -8,17 +8,62 @@ from sagaproof._report.schema import ProblemPart
 from sagaproof._report.text.card import place_of
 from sagaproof._sandbox import real_time
 from sagaproof._search.explorer import Progress
+from sagaproof._search.settings import Settings
 
 SLOW_S = 5.0
 """The real time in seconds after which progress is shown."""
 
 _INTERVAL_S = 0.5
+_LONG_S = 120.0
 
 
 def problem_notice(problem: ProblemPart) -> str:
     """Return the lines that announce a problem while its campaign is still running."""
     place = f" at {place_of(problem.locations[0])}" if problem.locations else ""
     return f"first problem{place}: {problem.title} [{problem.id}]\n  replay  {problem.example.replay}"
+
+
+class Forecast:
+    """Says once that a campaign will take minutes, and what is cheaper. Passes all progress on to `then`."""
+
+    def __init__(
+        self,
+        show: Callable[[str], None],
+        then: Callable[[Progress], None] | None = None,
+        *,
+        now: Callable[[], float] = real_time.monotonic,
+    ) -> None:
+        self._show = show
+        self._then = then
+        self._now = now
+        self._starts: dict[str, tuple[int, float]] = {}
+        self._shown: set[str] = set()
+
+    def __call__(self, progress: Progress) -> None:
+        """Record the progress, and show the forecast as soon as the pace is known."""
+        if self._then is not None:
+            self._then(progress)
+        settings, now = progress.settings, self._now()
+        if settings is None or settings.seconds_max is not None or settings.level in self._shown:
+            return
+        # A test may search several levels, and each counts its runs from zero.
+        runs, began = self._starts.setdefault(settings.level, (progress.runs, now))
+        if now - began < SLOW_S or progress.runs <= runs:
+            return
+        seconds = progress.expected * (now - began) / (progress.runs - runs)
+        if seconds >= _LONG_S:
+            self._shown.add(settings.level)
+            self._show(
+                f"level {settings.level} may take about {seconds / 60:.0f} more minutes. "
+                f"For a quicker answer, pass {_cheaper(settings)}"
+            )
+
+
+def _cheaper(settings: Settings) -> str:
+    flags = [] if settings.level == "basic" else ["--saga-level=basic"]
+    if settings.faults > 1:
+        flags.append(f"--saga-faults={settings.faults - 1}")
+    return " or ".join(flags) or "--saga-seconds=60"
 
 
 class ProgressLine:

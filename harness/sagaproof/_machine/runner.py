@@ -29,8 +29,8 @@ from sagaproof._machine.profiles import is_saved_only
 from sagaproof._machine.rules import AgentRules
 from sagaproof._machine.run_script import Kind
 from sagaproof._machine.session import SearchEnded, Session, Violation
-from sagaproof._machine.stages import failed_level_note
 from sagaproof._model.notice import note
+from sagaproof._search.stages import failed_level_note
 from sagaproof.errors import SagaproofError
 
 _RESTARTS_MAX: Final = 5

@@ -24,10 +24,10 @@ from sagaproof._search.first_problem import EarlyReport
 from sagaproof.errors import PlanError
 
 
-def live_output(config: pytest.Config) -> Callable[[str], None] | None:
-    """Return a function that prints while a test runs, or None if nobody watches."""
+def live_output(config: pytest.Config, *, always: bool = False) -> Callable[[str], None] | None:
+    """Return a function that prints while a test runs, or None if nobody watches and not `always`."""
     terminal: Any = config.pluginmanager.get_plugin("terminalreporter")
-    if terminal is None or not (terminal.isatty or config.option.verbose > 0):
+    if terminal is None or not (always or terminal.isatty or config.option.verbose > 0):
         return None
 
     def write(text: str) -> None:

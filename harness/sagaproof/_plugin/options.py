@@ -53,6 +53,10 @@ class PytestOptions:
         """Return the settings of a test: the command line overrides the decorator, and that the project."""
         return self.publisher.adjust(exploration.settings(below=[self.project], above=[self._command_line]))
 
+    def staged_above(self, exploration: Exploration) -> int | None:
+        """Return the number of plans above which a test searches the lower levels first, if it ever does."""
+        return exploration.staged_above(self.settings_for(exploration), self.project, self._command_line)
+
     def invocation_for(self, name: str) -> Invocation:
         """Return the command line and the accepted problems for a machine whose report has this name."""
         publisher = self.publisher

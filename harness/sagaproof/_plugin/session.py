@@ -17,7 +17,7 @@ from sagaproof._api.failure import CampaignFailed, failure_text, first_line
 from sagaproof._api.ineffective import fixture_warnings
 from sagaproof._api.machine_settings import invoked
 from sagaproof._api.options import merge_hosts
-from sagaproof._api.progress import ProgressLine
+from sagaproof._api.progress import Forecast, ProgressLine
 from sagaproof._api.pytest_compat import (
     ItemRuns,
     capture_disabled,
@@ -35,7 +35,7 @@ from sagaproof._intercept.network_guard import LeakGuard
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.notice import skipped_checks
 from sagaproof._model.plan import EMPTY
-from sagaproof._plugin.early_report import early_report, remember_failures
+from sagaproof._plugin.early_report import early_report, live_output, remember_failures
 from sagaproof._plugin.machines import (
     MachineSummary,
     are_problems,
@@ -283,7 +283,14 @@ class PytestSession:
             early = early_report(item, self.session_report.publisher, fail_fast=settings.fail_fast)
             with show_progress(self._config) as progress_line:
                 campaign = run_campaign(
-                    subject, settings, options.selection, world=world, on_progress=progress_line, early=early
+                    subject,
+                    settings,
+                    options.selection,
+                    world=world,
+                    on_progress=_with_forecast(item, progress_line),
+                    early=early,
+                    staged_above=options.staged_above(exploration),
+                    forecasts=True,
                 )
         finally:
             self._running = None
@@ -508,6 +515,14 @@ class FaultFreeWorld:
                 f"error. {self._guard.advice(leak)}",
                 pytrace=False,
             )
+
+
+def _with_forecast(item: pytest.Item, progress_line: ProgressLine | None) -> Forecast | ProgressLine | None:
+    """Add the forecast of a long campaign to a progress callback. It is printed in the log of CI too."""
+    write = live_output(item.config, always=True)
+    if write is None:
+        return progress_line
+    return Forecast(lambda text: write(f"{item.nodeid}: {text}"), progress_line)
 
 
 @contextmanager

@@ -10,7 +10,7 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import replace
 from itertools import islice
 from typing import Final, NamedTuple
@@ -22,11 +22,13 @@ from sagaproof._model.history import History
 from sagaproof._model.notice import Notice, harness_error
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
+from sagaproof._problems.cause import Cause
 from sagaproof._run.runner import Runner
 from sagaproof._sandbox.nondeterminism import NondeterminismDetector
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof._search.conclusion import Conclusion
+from sagaproof._search.estimate import estimate_plans
 from sagaproof._search.evaluate import Evaluator
 from sagaproof._search.fault_free import (
     describe_exception,
@@ -42,6 +44,7 @@ from sagaproof._search.parallel.selection import executor_for
 from sagaproof._search.pruning import Pruner
 from sagaproof._search.results import ResultStore, RunResult
 from sagaproof._search.settings import Settings
+from sagaproof._search.stages import stages_of, stopped_note
 from sagaproof._search.subject import Subject, code_of, runner_of
 from sagaproof.errors import SagaproofError
 
@@ -49,19 +52,26 @@ _PROGRESS_RUNS: Final = 50
 
 
 class Progress(NamedTuple):
-    """The current level, runs made, known runs left at this level, and findings so far."""
+    """The current level, runs made, known runs left at this level, and findings so far.
+
+    `expected` estimates the runs left at all levels of the campaign that has these `settings`.
+    """
 
     k: int
     runs: int
     left: int
     findings: int
+    expected: int = 0
+    settings: Settings | None = None
 
 
 class Explorer:
     """Explores one subject with a runner that is already set up. An instance is used once.
 
     The search stops at the first violation of a check named in `enough`, or with `fail_fast` at the first new
-    problem.
+    problem. If it expects more than `staged_above` plans, it first searches `basic` and `standard`, and
+    returns the campaign of the first that fails. If the caller `forecasts` the time, the plans are estimated
+    in any case.
     """
 
     def __init__(
@@ -73,7 +83,10 @@ class Explorer:
         on_progress: Callable[[Progress], None] | None = None,
         enough: frozenset[str] = frozenset(),
         early: EarlyReport | None = None,
+        staged_above: int | None = None,
+        forecasts: bool = False,
     ) -> None:
+        self._given = (subject, settings)
         subject = replace(subject, checks=settings.profile.select(subject.checks))
         settings = settings.with_families(*subject.implied_families())
         self._scripts = tuple(subject.all_scripts())
@@ -81,6 +94,10 @@ class Explorer:
         self._runner = runner
         self._on_progress = on_progress
         self._enough = enough
+        self._early = early
+        self._staged_above = staged_above
+        self._forecasts = forecasts
+        self._estimate = 0
         self._has_enough = False
         self._deadline = float("inf")
         self._runs = 0
@@ -114,6 +131,10 @@ class Explorer:
             rerun = self._first_problem.try_suspects(self._stores)
             if rerun is not None and self._settings.fail_fast:
                 return rerun
+            self._estimate = self._estimate_plans()
+            if (lower := self._failing_stage()) is not None:
+                Collector(lower).set_measurements(time.perf_counter() - began, None)
+                return lower
             # Only a run shows whether the database is shared, so this cannot be decided earlier.
             self._require_own_databases()
             # Variants, such as other schedules, add no fault. They belong to the level of their parent.
@@ -239,7 +260,10 @@ class Explorer:
         """Store and record the result of a job."""
         if self._on_progress is not None and self._runs % _PROGRESS_RUNS == 0:
             left, findings = self._frontier.remaining[self._depth], len(self._collector.findings())
-            self._on_progress(Progress(self._depth, self._runs, left, findings))
+            is_last = self._depth >= self._settings.faults
+            expected = left if is_last else max(left, self._estimate - self._runs)
+            expected = min(expected, self._settings.runs_max - self._runs)
+            self._on_progress(Progress(self._depth, self._runs, left, findings, expected, self._settings))
         # Store it first, so that a finding has its run even after Ctrl-C.
         if job.position is not None:
             store.add_child(job.parent, job.position, result)
@@ -264,6 +288,67 @@ class Explorer:
             self._evaluator.judge.sometimes.count(result.stages, (store.script.name, result.plan), number)
             self._collector.record(result, store)
             self._first_problem.offer(store.script, result)
+
+    # Long campaigns -------------------------------------------------------------------------------------
+
+    def _estimate_plans(self) -> int:
+        """Return the expected number of plans, or 0 if it is not needed or extra runs would do harm."""
+        settings = self._settings
+        has_budget = settings.seconds_max is not None or settings.runs_max < Settings().runs_max
+        # Extra runs would exceed a budget or count in the coverage, and shards must end at the same level.
+        if has_budget or settings.coverage or settings.shard is not None or self._should_stop():
+            return 0
+        forecasts = self._forecasts and not (settings.fail_fast or settings.profile.is_lenient)
+        if self._staged_above is None and not forecasts:
+            return 0
+        return estimate_plans(self._worker, self._stores)
+
+    def _failing_stage(self) -> Campaign | None:
+        """If this campaign is long, return that of the lowest level below it that fails, if any."""
+        if self._staged_above is None or self._estimate <= self._staged_above:
+            return None
+        stages = stages_of(self._given[1])
+        for stage in stages[:-1]:
+            campaign = self._explore_stage(stage)
+            if campaign.was_interrupted:
+                return campaign
+            if campaign.errors:
+                break  # the test's own level decides whether it is an error
+            if self._confirms(campaign):
+                levels = [one.level for one in stages]
+                Collector(campaign).note(stopped_note(levels, stage.level, self._estimate))
+                return campaign
+        return None
+
+    def _explore_stage(self, stage: Settings) -> Campaign:
+        # Replay commands must name the level, and the required states may need the faults of a higher one.
+        stage = replace(stage, overrides_level=True, require_sometimes=())
+        if stage.executor:  # closing the search would shut down an executor that is needed again
+            stage = replace(stage, executor="", workers=1)
+        early = None if self._first_problem.found else self._early
+        explorer = Explorer(self._given[0], stage, self._runner, on_progress=self._on_progress, early=early)
+        self._runner.keep_logged_errors(keep=stage.profile.is_lenient)
+        try:
+            return explorer.explore()
+        finally:
+            self._runner.keep_logged_errors(keep=self._settings.profile.is_lenient)
+
+    def _confirms(self, lower: Campaign) -> bool:
+        """Return whether the run of a new problem of a lower level has a new problem at this level too.
+
+        Levels may diagnose a run differently, and `accept` names the problems of the test's own.
+        """
+
+        def is_new(cause: Cause) -> bool:
+            return self._settings.accepted_ids.isdisjoint((cause.mistake, *cause.unless))
+
+        evaluator = Evaluator(self._worker.subject, self._settings)
+        for example in (one.example for one in lower.occurrences if is_new(one.cause)):
+            with suppress(SagaproofError):
+                history = self._worker.history(example.script.name, example.plan)
+                if any(map(is_new, evaluator.evaluate(history).causes)):
+                    return True
+        return False
 
     # Fault-free runs ------------------------------------------------------------------------------------
 
@@ -365,6 +450,8 @@ def explore(
     *,
     enough: frozenset[str] = frozenset(),
     early: EarlyReport | None = None,
+    staged_above: int | None = None,
+    forecasts: bool = False,
 ) -> Campaign:
     """Explore a subject. `world` defaults to one built from its systems.
 
@@ -372,7 +459,14 @@ def explore(
     """
     with runner_of(subject, settings, world) as runner:
         return Explorer(
-            subject, settings, runner, on_progress=on_progress, enough=enough, early=early
+            subject,
+            settings,
+            runner,
+            on_progress=on_progress,
+            enough=enough,
+            early=early,
+            staged_above=staged_above,
+            forecasts=forecasts,
         ).explore()
 
 

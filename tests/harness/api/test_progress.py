@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from tests.messages import assert_message
 
-from sagaproof._api.progress import ProgressLine
+from sagaproof._api.progress import Forecast, ProgressLine
 from sagaproof._search.explorer import Progress
+from sagaproof._search.settings import Settings
 
 
 class Watch:
@@ -49,3 +50,24 @@ def test_the_pace_of_smaller_plans_says_nothing_of_larger_ones() -> None:
     ticker(Progress(2, 50, 400, 0))
 
     assert_message(lines[-1], "50 runs", "0 findings", "400", "2 faults", "10 s")
+
+
+def forecasts(plans: int, settings: Settings) -> list[str]:
+    """Return what is shown during 500 runs of 40 ms."""
+    watch, lines = Watch(), list[str]()
+    forecast = Forecast(lines.append, now=watch)
+    for runs in range(0, 500, 50):
+        watch.at += 2
+        forecast(Progress(1, runs, 500 - runs, 0, plans - runs, settings))
+    return lines
+
+
+def test_a_long_campaign_gets_one_forecast() -> None:
+    (line,) = forecasts(55_000, Settings())
+
+    assert_message(line, "37 more minutes", "--saga-level=basic", "--saga-faults=1")
+
+
+def test_a_short_or_limited_campaign_gets_no_forecast() -> None:
+    assert forecasts(2_000, Settings()) == []
+    assert forecasts(55_000, Settings(seconds_max=60)) == []

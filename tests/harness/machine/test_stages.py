@@ -15,10 +15,10 @@ from sagaproof._api.machine_results import RESULTS
 from sagaproof._api.machine_settings import Invocation, invoked
 from sagaproof._api.options import Options
 from sagaproof._machine import runner
-from sagaproof._machine.stages import stages_of
 from sagaproof._report.build.scenario import build_scenario
 from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.settings import Settings
+from sagaproof._search.stages import stages_of
 
 STORY = "order-confirmation"
 

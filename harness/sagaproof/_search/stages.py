@@ -1,18 +1,25 @@
-"""The levels that a machine searches, lowest first, and the note on where it stopped."""
+"""The levels that a machine or a long campaign searches, lowest first, and the note on where it stopped."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Final
 
 from sagaproof._search.levels import LEVELS, is_at_least
 from sagaproof._search.settings import Settings
 
+LONG_PLANS: Final = 20_000
+"""About this many plans take a minute or more. Plans decide, not the clock, so that results repeat."""
+
+LONG_PLANS_OF_SLOW_RUNS: Final = 4_000
+"""The same for runs that go through an agent's framework or fork a process."""
+
 
 def stages_of(own: Settings) -> list[Settings]:
-    """Return the settings of each level up to that of the machine."""
+    """Return the settings of each level up to that of the test."""
     if own.has_baseline:
-        # A baseline lists the problems of the machine's own level. A lower level would hide some of them
+        # A baseline lists the problems of the test's own level. A lower level would hide some of them
         # while it is written, and could diagnose others differently when it is read.
         return [own]
     lower = [level for level in LEVELS if not is_at_least(level, own.level)]
@@ -20,7 +27,7 @@ def stages_of(own: Settings) -> list[Settings]:
 
 
 def _lowered(own: Settings, level: str) -> Settings:
-    """Return the settings of a lower level. Families that it lacks wait for the machine's own level."""
+    """Return the settings of a lower level. Families that it lacks wait for the test's own level."""
     available = {fault.family for fault in Settings(level=level).kinds()}
     named = [family for family in own.families if not family.startswith("+")]
     families = tuple(family for family in named if family in available)
@@ -29,7 +36,7 @@ def _lowered(own: Settings, level: str) -> Settings:
 
 
 def failed_level_note(levels: Sequence[str], failed: str) -> str:
-    """Say which of the levels of a machine is the lowest that fails, and which are therefore not reported."""
+    """Say which of the levels of a test is the lowest that fails, and which are therefore not reported."""
     position = levels.index(failed)
     note = f"the lowest level that fails is {failed}"
     if position:
@@ -37,3 +44,12 @@ def failed_level_note(levels: Sequence[str], failed: str) -> str:
     if higher := levels[position + 1 :]:
         note += f". The search stopped there: fix these problems to continue with {' and '.join(higher)}"
     return note
+
+
+def stopped_note(levels: Sequence[str], failed: str, plans: int) -> str:
+    """Say that a long campaign stopped at a lower level, and how to run its estimated `plans` anyway."""
+    rounded = round(plans, 2 - len(str(plans)))
+    return (
+        f"{failed_level_note(levels, failed)}. Level {levels[-1]} has about {rounded:,} plans; to run them "
+        f'now, pass level="{levels[-1]}" or --saga-level={levels[-1]}'
+    )
