@@ -12,7 +12,7 @@ from sagaproof._search.settings import Settings
 LONG_PLANS: Final = 20_000
 """About this many plans take a minute or more. Plans decide, not the clock, so that results repeat."""
 
-LONG_PLANS_OF_SLOW_RUNS: Final = 4_000
+LONG_PLANS_OF_SLOW_RUNS: Final = 2_500
 """The same for runs that go through an agent's framework or fork a process."""
 
 
