@@ -14,10 +14,10 @@ import pytest
 from sagaproof._api.campaigns import failed_campaign, plan_did_not_apply, run_campaign
 from sagaproof._api.explored_test import Exploration, exploration_of
 from sagaproof._api.failure import CampaignFailed, failure_text, first_line
-from sagaproof._api.ineffective import require_fixtures
+from sagaproof._api.ineffective import fixture_warnings
 from sagaproof._api.machine_settings import invoked
 from sagaproof._api.options import merge_hosts
-from sagaproof._api.progress import ProgressLine
+from sagaproof._api.progress import Forecast, ProgressLine
 from sagaproof._api.pytest_compat import (
     ItemRuns,
     capture_disabled,
@@ -35,7 +35,7 @@ from sagaproof._intercept.network_guard import LeakGuard
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.notice import skipped_checks
 from sagaproof._model.plan import EMPTY
-from sagaproof._plugin.early_report import early_report, remember_failures
+from sagaproof._plugin.early_report import early_report, live_output, remember_failures
 from sagaproof._plugin.machines import (
     MachineSummary,
     are_problems,
@@ -257,7 +257,6 @@ class PytestSession:
         try:
             options = self.options
             settings = options.settings_for(exploration)
-            require_fixtures(exploration, item.fixturenames)
             if runs is not None and settings.executor:
                 raise UsageError(
                     "an executor cannot rebuild the fixtures of a test",
@@ -284,11 +283,19 @@ class PytestSession:
             early = early_report(item, self.session_report.publisher, fail_fast=settings.fail_fast)
             with show_progress(self._config) as progress_line:
                 campaign = run_campaign(
-                    subject, settings, options.selection, world=world, on_progress=progress_line, early=early
+                    subject,
+                    settings,
+                    options.selection,
+                    world=world,
+                    on_progress=_with_forecast(item, progress_line),
+                    early=early,
+                    staged_above=options.staged_above(exploration),
+                    forecasts=True,
                 )
         finally:
             self._running = None
             world.close()
+        Collector(campaign).note(*fixture_warnings(exploration, item.fixturenames))
         Collector(campaign).add(*skipped_checks(exploration.skip_checks))
         return campaign
 
@@ -508,6 +515,14 @@ class FaultFreeWorld:
                 f"error. {self._guard.advice(leak)}",
                 pytrace=False,
             )
+
+
+def _with_forecast(item: pytest.Item, progress_line: ProgressLine | None) -> Forecast | ProgressLine | None:
+    """Add the forecast of a long campaign to a progress callback. It is printed in the log of CI too."""
+    write = live_output(item.config, always=True)
+    if write is None:
+        return progress_line
+    return Forecast(lambda text: write(f"{item.nodeid}: {text}"), progress_line)
 
 
 @contextmanager
