@@ -246,6 +246,8 @@ class Dispatcher:
 
     def _find_observed(self, target: Target) -> Found | None:
         """Find the service of a request. Services that share an address are told apart by their routes."""
+        if not self.observed:
+            return None
         candidates = [
             (system, path)
             for system in self.observed

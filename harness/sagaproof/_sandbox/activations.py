@@ -49,7 +49,9 @@ class Activations:
         is_traced, stack = sys.gettrace() is not None, getcurrent()
         innermost = callee = None
         while frame is not None:
-            known = frame.f_trace if isinstance(frame.f_trace, Activation) else self._traced.get(frame)
+            known = frame.f_trace
+            if type(known) is not Activation:
+                known = self._traced.get(frame) if self._traced else None
             activation = known or Activation(frame)
             if callee is None:
                 innermost = activation

@@ -260,7 +260,8 @@ class World:
         operation = self.operations[f"{system.name}.{delivery.operation}"]
         ref = reference_of(operation, delivery.args, handled.body)
         amount = amount_of(operation, delivery.args, handled.body)
-        if None in (ref, amount) and delivery.target_key is None and FORWARDED not in operation.traits:
+        is_unread = (operation.ref and ref is None) or (operation.amount and amount is None)
+        if is_unread and delivery.target_key is None and FORWARDED not in operation.traits:
             self.error = self.error or unread_declaration(operation, delivery.args, handled.body)
         effect = Effect(
             id=len(self.standing.effects),

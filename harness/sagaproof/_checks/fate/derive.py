@@ -47,7 +47,10 @@ class _Derivation:
 
     def fates(self) -> Fates:
         history = self._history
-        left = [fate for fate in map(self._if_unwanted, self._in_place) if fate is not None]
+        left: list[Fate] = []
+        # Most runs complete like the fault-free one, and then no rows have to be compared.
+        if self._has_failed or history.decided_otherwise or not history.is_like_twin:
+            left = [fate for fate in map(self._if_unwanted, self._in_place) if fate is not None]
         traces: dict[int, Fate] = {}
         rows: dict[int, Fate] = {}
         if self._has_failed:  # a completed saga is meant to leave rows changed
@@ -98,7 +101,7 @@ class _Derivation:
             if death is None or is_adopted(history, effect, death):
                 return None
             return self._explained(effect, State.EXTRA)
-        if history.is_like_twin or history.meaning(effect) not in self._surplus:
+        if history.meaning(effect) not in self._surplus:
             return None
         return self._explained(effect, State.REMAINING if self._is_temporary(effect) else State.EXTRA)
 

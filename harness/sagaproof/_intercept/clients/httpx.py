@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import importlib
-import inspect
 import os
 import ssl
 import sys
@@ -95,6 +94,8 @@ def _wrap_transports(client: Any, request: Any, method: str, around: Callable[..
     pending, seen = [client._transport_for_url(request.url)], set()  # noqa: SLF001
     while pending:
         transport = pending.pop()
+        if type(transport) in network:
+            continue  # the usual case: it is wrapped, and has no other transport inside
         seen.add(id(transport))
         inner = [
             value
@@ -210,18 +211,20 @@ def _received(native: Any) -> Response:
 # Responses ----------------------------------------------------------------------------------------------
 
 
+class _Route(respx.Route):
+    """A route that calls the function which the request carries."""
+
+    def resolve(self, request: httpx.Request, **_context: Any) -> Any:
+        """Respond without a side effect, whose signature respx would inspect at each request."""
+        return request.extensions.pop(_SERVE)()
+
+
 class _Router(respx.Router):
-    """A router whose only route calls the function that the request carries."""
+    """A router with one route for all requests."""
 
     def __init__(self) -> None:
         super().__init__(assert_all_called=False)
-
-        def serve(request: httpx.Request) -> Any:
-            return request.extensions.pop(_SERVE)()
-
-        # respx asks for the signature at each request, and deriving it takes as long as a call to a fake.
-        serve.__signature__ = inspect.signature(serve)  # type: ignore[attr-defined]
-        self.route().mock(side_effect=serve)
+        self.add(_Route())
 
     @contextmanager
     def resolver(self, request: httpx.Request) -> Generator[ResolvedRoute, None, None]:  # noqa: ARG002
@@ -239,11 +242,7 @@ def _respond(handler: Handler, request: Request, native: Any) -> Any:
     if _library(native) is not httpx:
         return serve()
     native.extensions[_SERVE] = serve
-    try:
-        return _ROUTER.handler(native)
-    except SideEffectError as wrapper:
-        error = wrapper.origin
-    raise error
+    return _ROUTER.handler(native)
 
 
 async def _respond_async(handler: Handler, request: Request, native: Any) -> Any:
