@@ -81,7 +81,7 @@ def test_the_async_client():
     async def test():
         await pay()
 
-    assert found(explored(test)) == {("completed-is-complete", "billing.charge.1=503/3")}
+    assert found(explored(test)) == {("completed-is-complete", "billing.charge.1=503/all")}
 
 
 def create_contact():
@@ -99,7 +99,7 @@ def post_transaction():
 
 @pytest.mark.parametrize(
     ("call", "dialects", "fault"),
-    [(create_contact, {"crm": "hubspot"}, "503/4"), (post_transaction, {"ledger": "formance"}, "503/all")],
+    [(create_contact, {"crm": "hubspot"}, "503/all"), (post_transaction, {"ledger": "formance"}, "503/all")],
 )
 def test_configured_retries_of_other_sdks(call, dialects, fault):
     def saga():

@@ -169,11 +169,12 @@ def test_each_part_of_a_compensation_is_needed(step, omitted):
     assert problems(campaign_of(*calls))
 
 
-@pytest.mark.parametrize("charge", [charge_for_seller, charge_with_destination])
-def test_a_plain_refund_does_not_compensate_a_charge_for_a_seller(charge):
-    [problem] = problems(campaign_of(charge, refund_on_platform))
-
-    assert problem.startswith("incomplete-compensation")
+@pytest.mark.parametrize(
+    ("charge", "problem"),
+    [(charge_for_seller, "ineffective-compensation"), (charge_with_destination, "incomplete-compensation")],
+)
+def test_a_plain_refund_does_not_compensate_a_charge_for_a_seller(charge, problem):
+    assert problems(campaign_of(charge, refund_on_platform)) == {problem}
 
 
 def test_a_compensation_that_is_always_rejected_is_a_problem():
@@ -183,7 +184,7 @@ def test_a_compensation_that_is_always_rejected_is_a_problem():
         lambda one: billing.products.delete(one.product),
     )
 
-    assert problems(campaign) == {"incomplete-compensation"}
+    assert problems(campaign) == {"ineffective-compensation"}
     assert_any_message(fixes_of(campaign), "billing.delete_product")
 
 

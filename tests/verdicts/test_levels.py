@@ -187,9 +187,10 @@ def test_ordinary_good_code_passes(level, new_id):
     campaign = run(checkout(), level=level, new_id=new_id)
     assert failing(campaign) == set()
     assert warned(campaign)["unknown-outcome", "shop.mail"] == "shop.mail.1=503"
-    assert warned(campaign)[
-        "failed-compensation", "shop.post_refunds"
-    ] == "shop.mail.1=422,shop.post_refunds.1=" + ("422" if level == "basic" else "503/all")
+    assert (
+        warned(campaign)["failed-compensation", "shop.post_refunds"]
+        == "shop.mail.1=422,shop.post_refunds.1=503/all"
+    )
     assert not [note for note in campaign.notes if "reached" in note]
 
 
@@ -203,7 +204,8 @@ def test_a_failing_plan_is_not_extended():
     campaign = run(checkout(order=list))
     assert failing(campaign) == {("reverse-order", "shop.mail.1=422")}
     pairs = campaign.levels[2]
-    assert (pairs.run, pairs.skipped, pairs.after_failure, pairs.complete) == (4, 8, 8, True)
+    # The charge fails for good in four ways. The release then gets four faults, and retries three of them.
+    assert (pairs.run, pairs.skipped, pairs.after_failure, pairs.complete) == (4 * 7, 8, 8, True)
 
 
 # Failures at basic

@@ -454,9 +454,6 @@ class Gate:
         if fault is None and self._adds_fault(point, called):
             fault = self._injector.fault_at(point, operation, logical, clock.elapsed)
             called = called._replace(fault=None if fault is None else fault.name)
-        if self._has_faults and operation.is_commit:
-            called = self._injector.at_commit(called, logical, delivery.request)
-            fault = None if called.fault is None else FAULTS[called.fault]
         world.log.append(called)
         clock.elapsed += LATENCY_S
         if self.hooks.on_call is not None:

@@ -7,7 +7,6 @@ from math import inf
 
 from sagaproof._inject.attempts import current_attempt
 from sagaproof._inject.logical_calls import LogicalCall
-from sagaproof._model.event import Called
 from sagaproof._model.fault import ACTIVITY, CALLABLE, FORWARDED, REDIRECTS, Fault, applicable, can_forward
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import COMMIT, RELAYS, Operation
@@ -87,14 +86,13 @@ def _require_store(fault: Fault, point: Point, operation: Operation) -> None:
 class Injector:
     """The faults of one plan. `hits` counts the attempts that each has been injected into."""
 
-    __slots__ = ("_armed", "_failed_commits", "_lasting", "_stores", "hits")
+    __slots__ = ("_armed", "_lasting", "_stores", "hits")
 
     def __init__(self, plan: Plan) -> None:
         self.hits: dict[Injection, int] = dict.fromkeys(plan, 0)
         self._armed: dict[Point, Injection] = {injection.point: injection for injection in plan}
         self._lasting: list[tuple[Injection, float]] = []
         self._stores: list[tuple[Injection, int]] = []
-        self._failed_commits: list[tuple[Called, LogicalCall, object]] = []
 
     def add(self, injection: Injection) -> None:
         """Plan another fault, at a point that has not been passed yet."""
@@ -115,31 +113,6 @@ class Injector:
             if fault.macro:
                 until = now + fault.lasts_s if fault.lasts_s is not None else inf
                 self._lasting.append((injection, until))
-        return self._hit(logical)
-
-    def at_commit(self, called: Called, logical: LogicalCall, rows: object) -> Called:
-        """Link a commit to the failed one that it repeats, and give it that one's fault if it lasts."""
-        if called.fault is not None:
-            self._failed_commits.append((called, logical, rows))
-            return called
-        for failed, earlier, earlier_rows in reversed(self._failed_commits):
-            is_alike = (earlier.operation, earlier.saga, failed.phase) == (
-                logical.operation,
-                logical.saga,
-                called.phase,
-            )
-            # A repeated transaction may draw new ids, and then only its tables and its line identify it.
-            if is_alike and (
-                rows == earlier_rows or (called.args, called.site) == (failed.args, failed.site)
-            ):
-                fault = self._hit(earlier)
-                return called._replace(
-                    retried_commit=failed.call, fault=None if fault is None else fault.name
-                )
-        return called
-
-    def _hit(self, logical: LogicalCall) -> Fault | None:
-        """Use up one attempt of the fault of a call, if it has any left."""
         if logical.injection is None or logical.left == 0:
             return None
         if logical.left != ALL:

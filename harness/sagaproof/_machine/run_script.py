@@ -72,9 +72,10 @@ class Trial:
     causes: tuple[Cause, ...]
     problems: dict[Kind, tuple[str, Cause]]
 
-    def rank(self, kind: Kind) -> tuple[bool, int, int]:
+    def rank(self, kind: Kind) -> tuple[bool, int, int, int]:
         """Return a sort key for examples of a kind: without a worse problem, then the smallest."""
-        return (kind_of(self) != kind, len(self.plan), len(self.history.calls))
+        attempts = sum(len(call.arrivals) for call in self.history.calls)
+        return (kind_of(self) != kind, len(self.plan), len(self.history.calls), attempts)
 
     @property
     def violated(self) -> dict[str, Verdict]:

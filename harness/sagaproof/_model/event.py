@@ -29,8 +29,6 @@ class Called(NamedTuple):
 
     In an agent's turn with several tools, `tool` is the one whose function made the call, if that is known.
     In a workflow, `activity` names the scheduled activity that made it, whatever the attempt.
-
-    Every commit is a call of its own. If it repeats one that had a fault, `retried_commit` is that call.
     """
 
     at: float
@@ -49,16 +47,11 @@ class Called(NamedTuple):
     credentials: tuple[str, ...] = ()
     tool: str = ""
     activity: str = ""
-    retried_commit: int | None = None
 
     @property
     def is_keyed_by_activity(self) -> bool:
         """Whether it is a declared activity that is assumed to be idempotent. The saga never sees its key."""
         return self.key == self.activity
-
-    def repeats(self, failed: Called) -> bool:
-        """Return whether this is a retry of an earlier attempt, by the same process."""
-        return failed.call in (self.call, self.retried_commit) and self.point.restart == failed.point.restart
 
 
 class Applied(NamedTuple):

@@ -141,11 +141,6 @@ class Fault:
         return self.scope is not Scope.CALL
 
     @property
-    def can_last(self) -> bool:
-        """Whether it can hit the retries of a call, or those of a transaction that it has rolled back."""
-        return self.spans or (self.trait == COMMIT and self.applied is Application.NO)
-
-    @property
     def is_choice(self) -> bool:
         """Whether it is a switch between sagas or a redelivery, which does not count against `faults`."""
         return not self.phases

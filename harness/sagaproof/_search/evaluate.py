@@ -70,6 +70,11 @@ class Evaluator:
         self.coverage.add(history)
         if _is_comparable(history):
             self.judge.campaign_checks.observe(history)
+        causes = self.judge.diagnose(history, violations)
+        # A problem that is accepted, or may be by a baseline, must not hide the error path.
+        has_problem = not self._settings.has_baseline and any(
+            cause.mistake not in self._settings.accepted_ids for cause in causes
+        )
         return RunResult(
             history.plan,
             history.claim,
@@ -82,9 +87,9 @@ class Evaluator:
             extensions,
             fingerprint_of(history) if self._settings.prunes and not is_last else None,
             caveats,
-            self.judge.diagnose(history, violations),
+            causes,
             self.candidates.choices(history),
-            longer_plans(history, self._settings),
+            longer_plans(history, self._settings, has_problem=has_problem),
         )
 
     def retain(self, history: History) -> None:

@@ -17,14 +17,14 @@ from sagaproof._search.settings import Settings
 
 def can_prolong(fault: str, settings: Settings) -> bool:
     """Return whether a fault is prolonged if it is retried. A test that sets `durations` gets only those."""
-    return settings.has_level_durations and FAULTS[fault].can_last
+    return settings.has_level_durations and FAULTS[fault].spans
 
 
-def longer_plans(history: History, settings: Settings) -> tuple[Plan, ...]:
+def longer_plans(history: History, settings: Settings, *, has_problem: bool = False) -> tuple[Plan, ...]:
     """Return the plans in which the last fault of a run lasts until a retry gives up.
 
-    A fault that hit one attempt leads to the plan in which it hits all. That run in turn shows any retries
-    inside others, such as those of an SDK inside the user's loop.
+    A fault that hit one attempt leads to the plan in which it hits all, unless its run `has_problem` already.
+    That plan in turn shows any retries inside others, such as those of an SDK inside the user's loop.
     """
     plan = history.plan
     if not plan or plan.has_choices or history.is_aborted:
@@ -33,10 +33,14 @@ def longer_plans(history: History, settings: Settings) -> tuple[Plan, ...]:
     if not can_prolong(last.fault, settings):
         return ()
     durations: list[int] = []
-    has_lasting_plan = FAULTS[last.fault].spans and "all" in settings.durations
     if last.times == ALL:
         durations.extend(_ends_of_inner_retries(_retries_after(last, history)))
-    elif last.times == 1 and not has_lasting_plan and is_retried(last, history):
+    elif (
+        last.times == 1
+        and settings.level_omits_lasting_faults
+        and not has_problem
+        and is_retried(last, history)
+    ):
         durations.append(ALL)
     others = [injection for injection in plan if injection != last]
     return tuple(Plan.of(last._replace(times=times), *others) for times in durations)
@@ -44,7 +48,7 @@ def longer_plans(history: History, settings: Settings) -> tuple[Plan, ...]:
 
 def is_retried(injection: Injection, history: History) -> bool:
     """Return whether the code repeated the attempt at which a fault began, and the fault could last."""
-    return FAULTS[injection.fault].can_last and bool(_retries_after(injection, history))
+    return FAULTS[injection.fault].spans and bool(_retries_after(injection, history))
 
 
 def _last_injection(history: History) -> Injection:
@@ -62,7 +66,11 @@ def _retries_after(injection: Injection, history: History) -> list[Called]:
     failed = next((called for called in attempts if called.point == injection.point), None)
     if failed is None:
         return []  # the point is no call
-    return [later for later in attempts if later.repeats(failed)]
+    return [
+        later
+        for later in attempts
+        if (later.call, later.point.restart) == (failed.call, failed.point.restart)
+    ]
 
 
 def _ends_of_inner_retries(retries: list[Called]) -> Iterator[int]:

@@ -309,6 +309,17 @@ class Settings(CampaignOptions):
         """Return whether this campaign counts the extensions of `parent`. Only a shard may not."""
         return self.shard is None or self.shard.owns(script, parent)
 
+    @property
+    def level_omits_lasting_faults(self) -> bool:
+        """Whether the duration "all" is missing because of the level, and not by the user's choice."""
+        return self.has_level_durations and "all" not in self.durations
+
+    def durations_for(self, *, has_activities: bool) -> tuple[str, ...]:
+        """Return the durations for a report. A workflow engine retries, so its faults are prolonged."""
+        if has_activities and self.level_omits_lasting_faults:
+            return (*self.durations, "all")
+        return self.durations
+
     def kinds(self) -> tuple[Fault, ...]:
         """Return the kinds of fault that this campaign injects, simplest first."""
         return tuple(

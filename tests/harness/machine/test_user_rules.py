@@ -234,7 +234,9 @@ def test_the_database_replays_every_problem_first_and_forgets_fixed_ones():
 
     database = InMemoryExampleDatabase()
     usual = settings(max_examples=60, stateful_step_count=6, database=database, derandomize=False)
-    found = problems(Phase.generate, Phase.shrink)
+    problems(Phase.generate, Phase.shrink)
+    # Hypothesis saves the problems of its own examples. The systematic runs find theirs every time.
+    found = RESULTS[-1].session.passed_over
     assert len(found) > 1
     assert problems(Phase.reuse) == found
     assert problems(Phase.reuse) == found

@@ -24,7 +24,8 @@ TODAY, LATER = date(2030, 1, 1), date(2030, 6, 1)
 def report(*, keyless=("issue_credit",), swallows=True):
     """Explore a credit, a charge and a mail. The `keyless` calls are retried without a key."""
 
-    @explore(level="basic")
+    # A second timeout would show a third bug, because it bypasses the compensation.
+    @explore(level="basic", durations=["once"])
     def test(world):
         def call(name, **arguments):
             key = None if name in keyless else name

@@ -28,8 +28,10 @@ def is_always_rejected(history: History, undo: Call, effect: Effect) -> bool:
     """Return whether a service rejects a compensation in the very state in which its step has left it."""
     if not _is_rejected_undisturbed(history, undo, effect):
         return False
-    if any(later.system == effect.system and later.id > effect.id for later in history.standing):
-        return False  # a later step may have used the object, as by paying an invoice
+    for later in history.effects[effect.id + 1 :]:
+        is_step = later.system == effect.system and later.undoes is None
+        if is_step and not history.is_undone_before(later, undo.started):
+            return False  # a later step may be using the object, as a payment does its invoice
     # An older object may just have no way back, like a ticket that was closed.
     is_new_object = any(change.key == effect.ref and change.before is None for change in effect.changes)
     statuses = {rejection.status for rejection in undo.rejections}

@@ -202,7 +202,7 @@ def _settings_part(campaign: Campaign) -> SettingsPart:
     return SettingsPart(
         faults=settings.faults,
         statuses=settings.statuses,
-        durations=settings.durations,
+        durations=settings.durations_for(has_activities=bool(campaign.engine)),
         families=settings.families,
         exclude=tuple(f"{one.operation}={one.fault}" for one in settings.exclude),
         when=tuple(one.cell for one in settings.when),
