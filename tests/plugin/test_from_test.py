@@ -256,7 +256,7 @@ def test_libraries(
 
     output = init(project, "test_it.py", "--dry-run")
 
-    # The upload is correct: its only duplicate comes from the default retry of botocore.
-    result = "no problems in" if files is projects.MOTO else r"\d+ problems? in"
+    # The upload deletes its file even if the message was sent. A duplicate by botocore is no second problem.
+    result = "1 problem in" if files is projects.MOTO else r"\d+ problems? in"
     assert re.search(f"explored {result}", output), output
     assert [text for text in expected if text not in output] == [], output

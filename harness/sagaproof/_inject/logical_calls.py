@@ -332,7 +332,7 @@ class LogicalCalls:
         if self.requested.mention(delivery.args.values()):
             return True
         # A tool may know its object without being told, and then it is given only the value.
-        field = operation.field_to_restore
+        field = operation.field_to_restore or ""
         is_first_try = not has_failed and not targets
         if field in delivery.args and is_first_try and self.requested.mention([delivery.args[field]]):
             return True
