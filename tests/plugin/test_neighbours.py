@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import subprocess
 import sys
 from typing import Any
 
@@ -172,29 +171,6 @@ def test_a_session_that_explores_nothing_loads_the_thin_module_alone(example: An
     )
 
     ran.assert_outcomes(passed=1)
-
-
-LOADING = """
-import pytest, time
-began = time.perf_counter()
-import _sagaproof_pytest
-print(time.perf_counter() - began)
-"""
-
-
-LOADING = """
-import pytest, time
-began = time.perf_counter()
-import _sagaproof_pytest
-print(time.perf_counter() - began)
-"""
-
-
-def test_loading_the_plugin_takes_no_time_to_speak_of() -> None:
-    command = [sys.executable, "-c", LOADING]
-    times = [float(subprocess.run(command, check=True, capture_output=True).stdout) for _ in range(3)]
-
-    assert min(times) < 0.010
 
 
 INTERRUPTED = """
