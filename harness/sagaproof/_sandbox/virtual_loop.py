@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, TypeVar, TypeVarTuple
 
 from sagaproof._sandbox.active_run import MONOTONIC_START, SECONDS_MAX, OnSleep
-from sagaproof._sandbox.asyncio_compat import Events, running_loop
+from sagaproof._sandbox.asyncio_compat import Events, running_loop, set_running_loop
 from sagaproof._sandbox.call_sites import is_foreign, site_of_task, sites_of_loop
 from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._sandbox.idle_threads import busy_threads
@@ -292,15 +292,28 @@ def _shut_down(loop: VirtualLoop, clock: Clock, report: LoopReport, *, stopped: 
     except SagaStopped:
         stuck = {task for task in tasks if not task.done()}
         report.stuck.extend(_described(stuck - {loop.main}))
-        for task in stuck:
-            _close(task)
         if not stopped:  # otherwise the caller raises the first stop, which has the cause
             raise
+    finally:
+        _close_unfinished(loop)
 
 
 async def _wait_for_all(tasks: set[asyncio.Task[Any]]) -> None:
     # This also retrieves their exceptions, which nobody else would.
     await asyncio.gather(*tasks, return_exceptions=True)
+
+
+def _close_unfinished(loop: VirtualLoop) -> None:
+    """Close the tasks that a loop will not run any more, and those that their clean-up starts."""
+    closed: set[asyncio.Task[Any]] = set()
+    set_running_loop(loop)  # without one, `create_task` raises and its coroutine is never awaited
+    try:
+        while tasks := asyncio.all_tasks(loop) - closed:
+            closed |= tasks
+            for task in tasks:
+                _close(task)
+    finally:
+        set_running_loop(None)
 
 
 def _close(task: asyncio.Task[Any]) -> None:

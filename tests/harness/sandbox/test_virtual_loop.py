@@ -9,6 +9,7 @@ import socket
 import threading
 import time
 from collections.abc import AsyncIterator, Coroutine
+from contextlib import nullcontext, suppress
 from functools import partial
 from typing import Any, TypeVar
 
@@ -352,6 +353,28 @@ def test_a_task_that_refuses_to_end_is_stuck() -> None:
     with raises_message(SagaStopped, "test_virtual_loop.py:"):
         run(main(), report=report)
     assert report.stuck == [LeftTask("stubborn", here)]
+
+
+@pytest.mark.parametrize("is_stuck", [False, True])
+def test_a_clean_up_that_begins_during_the_shutdown_is_closed(is_stuck):
+    clean_up, tasks = asyncio.sleep(1), []
+
+    async def background():
+        try:
+            with suppress(asyncio.CancelledError):
+                await asyncio.sleep(3600)
+            if is_stuck:
+                await asyncio.Event().wait()
+        finally:
+            tasks.append(asyncio.create_task(clean_up))
+
+    async def main():
+        tasks.append(asyncio.create_task(background()))
+        await asyncio.sleep(0)
+
+    with pytest.raises(SagaStopped) if is_stuck else nullcontext():
+        run(main())
+    assert clean_up.cr_frame is None
 
 
 def test_left_over_async_generators_are_closed() -> None:
