@@ -52,6 +52,7 @@ pytestmark = pytest.mark.integration
 FIRST_FAILS = "agent.model_request.1=model-fails"
 SECOND_FAILS = "agent.model_request.2=model-fails"
 LOST = "agent.mcp_result.1=result-lost"
+ONCE = {"durations": ["once"]}
 SMALL_CREDIT = ToolCall("credit", {"amount": 5}, "c3")
 
 
@@ -144,8 +145,16 @@ def test_running_the_agent_again_is_a_duplicate_with_its_own_fix():
 @pytest.mark.parametrize("level", ["basic", "strict"])
 def test_retrying_only_the_request_is_correct(level, monkeypatch):
     monkeypatch.setattr(made, "OPENAI", made.OPENAI.with_options(max_retries=20))
-    scenario = explored(agents.model_api(made.chat_loop([credit, mail])), CREDIT, NOTE, level=level)
+    scenario = explored(agents.model_api(made.chat_loop([credit, mail])), CREDIT, NOTE, level=level, **ONCE)
     assert (scenario.runs, problems(scenario), warnings(scenario)) == (3, [], set())
+
+
+@pytest.mark.parametrize(("retries", "problem"), [(0, "no-rollback"), (20, "no-rollback"), (10**6, "no-end")])
+def test_a_request_fails_until_the_application_gives_up(retries, problem, monkeypatch):
+    monkeypatch.setattr(made, "OPENAI", made.OPENAI.with_options(max_retries=retries))
+    scenario = explored(agents.model_api(made.chat_loop([credit])), CREDIT, level="strict")
+    plan = f"{FIRST_FAILS}/all" if retries else FIRST_FAILS
+    assert [(one.id, one.plan) for one in scenario.problems] == [(problem, plan)]
 
 
 @pytest.mark.parametrize(("retries", "is_interrupted"), [(0, True), (20, False)])
@@ -162,7 +171,7 @@ def test_resuming_from_a_checkpoint_is_correct():
             return agent.invoke(GO, CONFIG)
         return agent.invoke(None, CONFIG)
 
-    scenario = explored(agents.langgraph(entry), CREDIT, NOTE, level="strict")
+    scenario = explored(agents.langgraph(entry), CREDIT, NOTE, level="strict", **ONCE)
     assert (scenario.runs, problems(scenario)) == (3, [])
 
 
@@ -189,7 +198,7 @@ def test_setting_the_same_values_again_is_correct(level):
         )
 
     calls = [ToolCall("set_status", {"status": status}) for status in ("pending", "solved")]
-    scenario = explored(with_second_try(made.chat_loop([set_status])), *calls, level=level)
+    scenario = explored(with_second_try(made.chat_loop([set_status])), *calls, level=level, **ONCE)
     assert (scenario.runs, problems(scenario)) == (3, [])
 
 
@@ -383,7 +392,9 @@ class Rooms:
 def test_a_repeated_commit_is_a_duplicate_if_it_changes_the_rows(kind, level, tool, found):
     rooms = Rooms()
     call = ToolCall(tool, {"room_id": 41})
-    scenario = explored(rooms.agent(kind), call, level=level, prepare=rooms.set_up, systems=rooms.systems)
+    scenario = explored(
+        rooms.agent(kind), call, level=level, prepare=rooms.set_up, systems=rooms.systems, **ONCE
+    )
     assert (scenario.runs, problems(scenario)) == (2, found)
 
 

@@ -87,6 +87,30 @@ def test_the_report_states_the_durations_that_were_injected(options, durations):
     assert any("/all" in problem.plan for problem in scenario.problems) == ("all" in durations)
 
 
+@workflow.defn
+class ReleasesBy:
+    @workflow.run
+    async def run(self, reference: str) -> None:
+        await execute("reserve", "a van")
+        try:
+            await execute("charge", "a van")
+        except ActivityError:
+            await execute("release", reference)
+            raise
+
+
+@pytest.mark.parametrize(
+    ("reference", "expected"), [("hold-1", set()), ("r-17", set()), ("car-9", {"ineffective-compensation"})]
+)
+def test_a_compensation_names_the_result_of_its_step_or_the_workflow(reference, expected):
+    @activity.defn
+    async def reserve(_car: str) -> str:
+        return "hold-1"
+
+    test = exploring(ReleasesBy, reference, activities=[reserve, *mocks("charge", "release")])
+    assert problems(explored(test, "activities.charge.1=422")) == expected
+
+
 class Bank:
     def pay(self, rental, key=None):  # noqa: ARG002
         return "p-1"

@@ -1,13 +1,14 @@
 """A retry hides no error path, whoever makes it and however long it goes on."""
 
-from contextlib import suppress
+import sqlite3
+from contextlib import closing, suppress
 
 import httpx
 import pytest
 import tenacity
-from tests.campaigns import explored, problems
+from tests.campaigns import explored, found, problems
 
-from sagaproof import ToolError, explore
+from sagaproof import ToolError, database, explore
 
 with_tenacity = tenacity.retry(stop=tenacity.stop_after_attempt(3), reraise=True)
 
@@ -15,7 +16,7 @@ with_tenacity = tenacity.retry(stop=tenacity.stop_after_attempt(3), reraise=True
 def in_a_loop(function, attempts=3):
     def retrying(**arguments):
         for _ in range(attempts - 1):
-            with suppress(ToolError, TimeoutError):
+            with suppress(ToolError, TimeoutError, sqlite3.Error):
                 return function(**arguments)
         return function(**arguments)
 
@@ -81,6 +82,27 @@ def test_an_endless_retry_costs_one_more_run_for_each_fault():
     campaign = story(tenacity.retry, compensate)
     assert problems(campaign) == {"no-end"}
     assert campaign.runs == 1 + 2 * 4 * 2  # two steps, four faults, once and on every attempt
+
+
+def test_a_retried_commit_fails_until_the_code_gives_up(tmp_path):
+    path = tmp_path / "orders.db"
+
+    def execute(sql):
+        with closing(sqlite3.connect(path)) as db, db:
+            db.execute(sql)
+
+    execute("CREATE TABLE credits (amount INTEGER)")
+
+    @explore(level="basic", systems=["billing", database(path)])
+    def test(world):
+        world.billing.add_customer("cus_7")
+        world.direct.billing.issue_credit(customer="cus_7", amount=900)
+        in_a_loop(execute)(sql="INSERT INTO credits VALUES (900)")
+
+    campaign = explored(test)
+    assert problems(campaign) == {"missing-compensation"}
+    assert {plan for _, plan in found(campaign)} == {"db.commit.1=commit-fails/all"}
+    assert problems(explored(test, "db.commit.1=commit-fails/all")) == {"missing-compensation"}
 
 
 @pytest.mark.parametrize("over_http", [False, True])

@@ -3,15 +3,21 @@
 # ruff: noqa: ARG002  # the arguments of a service are read from its calls
 
 import asyncio
+import itertools
+import json
 import logging
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 
 import celery
 import httpx
 import pytest
+import tenacity
 from tests.campaigns import explored, problems
 
 from sagaproof import ToolError, explore, observed, write
+from sagaproof._report.baseline import mark_accepted
+from sagaproof._report.build.scenario import build_scenario
+from sagaproof._search.expected_findings import Outcome
 
 log = logging.getLogger("undos")
 log.propagate = False
@@ -40,6 +46,8 @@ REQUESTS = {
     "right": lambda credit, _: {"credit_id": credit["id"]},
     "another field": lambda credit, _: {"credit_id": credit["customer"]},
     "nothing": lambda credit, _: {"credit_id": credit.get("credit_id")},
+    "missing field": lambda credit, _: {"credit_id": credit["credit_id"]},
+    "missing attribute": lambda credit, _: {"credit_id": credit.id},
     "always the last": lambda _, issued: {"credit_id": issued[0]["id"]},
     "unknown parameter": lambda credit, _: {"credit_id": credit["id"], "force": True},
 }
@@ -53,7 +61,7 @@ def test_an_escalation_does_not_excuse_an_undo_that_never_works(request_with, le
         for credit in issued:
             try:
                 direct.billing.reverse_credit(**REQUESTS[request_with](credit, issued))
-            except ToolError as failure:
+            except Exception as failure:  # noqa: BLE001
                 errors.append(f"reverse_credit: {failure!r}")
         if not errors:
             return "compensated"
@@ -62,6 +70,58 @@ def test_an_escalation_does_not_excuse_an_undo_that_never_works(request_with, le
 
     expected = set() if request_with == "right" else {"ineffective-compensation"}
     assert after_two_credits(roll_back, level) == expected
+
+
+@pytest.mark.parametrize("is_raised", [False, True])
+def test_a_saga_that_prefers_to_escalate_may_use_exceptions(is_raised):
+    def look_up(credit):
+        return credit["approver"]
+
+    def refuse(_credit):
+        raise ValueError("a person must approve this")
+
+    def roll_back(direct, issued, error):
+        for credit in issued:
+            with suppress(Exception if is_raised else KeyError):
+                (refuse if is_raised else look_up)(credit)
+        direct.desk.open_case(title=repr(error), package={"issued": issued})
+        return "escalated"
+
+    assert after_two_credits(roll_back) == set()
+
+
+def test_a_step_that_fails_while_it_reads_an_error_response_is_no_broken_undo():
+    @explore(level="basic", families=["rejection"])
+    def test(world):
+        world.billing.add_customer("cus_7")
+        ids = []
+        try:
+            for amount in (100, 200):
+                response = httpx.post(
+                    "https://billing.test/credits", json={"customer": "cus_7", "amount": amount}
+                )
+                ids.append(response.json()["id"])
+        except Exception as error:  # noqa: BLE001
+            world.direct.desk.open_case(title=repr(error), package={"issued": ids})
+            return "escalated"
+        return "completed"
+
+    assert problems(explored(test)) == set()
+
+
+@pytest.mark.parametrize(("accepted", "is_known"), [("incomplete-compensation", True), ("race", False)])
+def test_a_former_id_still_accepts_an_undo_that_never_works(accepted, is_known):
+    @explore(level="basic", families=["rejection"], accept={accepted: "known"})
+    def test(world):
+        world.billing.add_customer("cus_7")
+        credit = world.direct.billing.issue_credit(customer="cus_7", amount=100)
+        try:
+            world.direct.billing.issue_credit(customer="cus_7", amount=200)
+        except ToolError:
+            world.direct.billing.reverse_credit(credit_id=credit["id"], force=True)
+
+    [problem] = mark_accepted(build_scenario(Outcome(explored(test)))).problems
+    assert (problem.id, bool(problem.known)) == ("ineffective-compensation", is_known)
 
 
 def test_the_reversal_of_an_older_credit_is_a_step_and_no_failed_undo():
@@ -108,6 +168,39 @@ def test_a_shared_argument_does_not_make_up_for_a_wrong_id(reference, expected):
     assert problems(explored(explore(saga=saga, systems=systems)(lambda: saga(Shop())))) == expected
 
 
+@pytest.mark.parametrize("fault", ["503", "lost"])
+@pytest.mark.parametrize("restore", [1, 2, 3])
+def test_a_retried_restore_keeps_its_place_in_the_stack(restore, fault):
+    ticket = {}
+
+    def serve(request):
+        ticket.update(json.loads(request.content or "{}"))
+        return httpx.Response(200, json=ticket)
+
+    client = httpx.Client(base_url="https://crm.test", transport=httpx.MockTransport(serve))
+
+    @tenacity.retry(stop=tenacity.stop_after_attempt(2), reraise=True)
+    def assign(owner, key):
+        client.put("/tickets/t_1", json={"owner": owner}, headers={"Key": key}).raise_for_status()
+
+    def saga():
+        with ExitStack() as undos:
+            for step, owner in enumerate(["bo", "ada", "bo", "cy"]):
+                previous = client.get("/tickets/t_1").json()["owner"]
+                assign(owner, f"step-{step}")
+                undos.callback(assign, previous, f"undo-{step}")
+            undos.pop_all()
+
+    update = write("PUT /tickets/{id}", name="assign", undo="PUT /tickets/{id}")
+
+    @explore(saga=saga, systems=[observed("https://crm.test", name="crm", key="Key", writes=[update])])
+    def test():
+        ticket.update(id="t_1", owner="ada")
+        saga()
+
+    assert problems(explored(test, f"crm.assign.4=422/all,crm.undo_assign.{restore}={fault}")) == set()
+
+
 # Swallowed failures
 
 
@@ -135,6 +228,23 @@ def test_only_what_the_failure_of_an_undo_adds_is_a_report_of_it(how, plan, noti
         say(how, direct, f"failed with {ids}", error)
 
     assert after_two_credits(roll_back, plan=plan) == (set() if notices else {"silent-compensation-failure"})
+
+
+@pytest.mark.parametrize("counts_failures", [False, True])
+def test_a_number_that_changes_in_every_run_reports_nothing(counts_failures):
+    incidents = itertools.count()
+
+    def roll_back(direct, issued, error):
+        failures = 0
+        for credit in issued:
+            try:
+                direct.billing.reverse_credit(credit_id=credit["id"])
+            except ToolError:
+                failures += counts_failures
+        log.error("incident %d: rolled back with %d errors", next(incidents), failures)
+        raise error
+
+    assert after_two_credits(roll_back) == (set() if counts_failures else {"silent-compensation-failure"})
 
 
 @pytest.mark.parametrize(

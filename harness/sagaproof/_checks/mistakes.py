@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from enum import Enum, StrEnum
 from typing import Final, Literal, NamedTuple, TypeAlias
 
@@ -154,6 +155,15 @@ _FORMER_IDS: Final[dict[str, tuple[str, ...]]] = {
 }
 
 _ORDER: Final = {mistake: position for position, mistake in enumerate(_ENTRIES)}
+
+
+def accepted_reasons(accept: Iterable[tuple[str, str]]) -> dict[str, str]:
+    """Return the reason for each mistake that `accept=` covers, by its id or by one that it had in 0.2.0."""
+    reasons = dict(accept)
+    for former in _FORMER_IDS[_M.INEFFECTIVE_COMPENSATION]:
+        if former in reasons:
+            reasons.setdefault(_M.INEFFECTIVE_COMPENSATION, reasons[former])
+    return reasons
 
 
 def ids_of(mistake: str) -> tuple[str, ...]:

@@ -198,7 +198,7 @@ def fault_data() -> list[dict[str, Any]]:
             "number": fault.number,
             "family": fault.family,
             "means": fault.meaning,
-            "lasts": fault.spans,
+            "lasts": fault.can_last,
             "reaches": fault.scope.value,
             "stands_for_it": fault.representative,
             "opt_in": fault.opt_in,

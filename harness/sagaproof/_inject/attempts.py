@@ -26,6 +26,7 @@ class AttemptCalls:
         count: The number of its calls.
         fault: The last fault that was injected into one of them.
         site: The place to report if the activity itself is the call.
+        workflow_id: The id of its workflow, which it can read without being given it.
     """
 
     def __init__(
@@ -35,6 +36,7 @@ class AttemptCalls:
         self.count = 0
         self.fault: Fault | None = None
         self.site = ""
+        self.workflow_id = ""
         self._world = world
         self._log = world.log
         self._process = process

@@ -230,6 +230,16 @@ class Gate:
         self._yield_to_others(admission)
         return reply
 
+    def note_raised(self, call: int, error: Exception) -> None:
+        """Record the exception that a driver raises for the last response to a call."""
+        with self._lock:
+            log = self.world.log
+            for position in reversed(range(len(log))):
+                event = log[position]
+                if isinstance(event, Responded) and event.call == call:
+                    log[position] = event._replace(raised=str(error))
+                    return
+
     def count_unrouted(self) -> None:
         """Count a request that matches no operation, so that an endless retry of it is stopped too."""
         with self._lock:
@@ -283,6 +293,15 @@ class Gate:
             fault = self._fault_at(point)
             log.append(Relayed(self.world.clock.elapsed, point, None if fault is None else fault.name))
             return fault is None
+
+    def relay_again(self) -> bool:
+        """Repeat the relay that has just failed, and return whether its fault has ended."""
+        with self._lock:
+            failed = next(event for event in reversed(self.world.log) if isinstance(event, Relayed))
+            if not self._injector.hits_again(failed.point):
+                return True
+            self._count_arrival()  # which stops an endless retry
+            return False
 
     # Durable writes
 
@@ -454,6 +473,9 @@ class Gate:
         if fault is None and self._adds_fault(point, called):
             fault = self._injector.fault_at(point, operation, logical, clock.elapsed)
             called = called._replace(fault=None if fault is None else fault.name)
+        if self._has_faults and operation.is_commit:
+            called = self._injector.at_commit(called, logical, delivery.request, world.log)
+            fault = None if called.fault is None else FAULTS[called.fault]
         world.log.append(called)
         clock.elapsed += LATENCY_S
         if self.hooks.on_call is not None:

@@ -7,6 +7,7 @@ from math import inf
 
 from sagaproof._inject.attempts import current_attempt
 from sagaproof._inject.logical_calls import LogicalCall
+from sagaproof._model.event import Called, Event, HandlerReturned, Redelivered, Restarted
 from sagaproof._model.fault import ACTIVITY, CALLABLE, FORWARDED, REDIRECTS, Fault, applicable, can_forward
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import COMMIT, RELAYS, Operation
@@ -86,13 +87,14 @@ def _require_store(fault: Fault, point: Point, operation: Operation) -> None:
 class Injector:
     """The faults of one plan. `hits` counts the attempts that each has been injected into."""
 
-    __slots__ = ("_armed", "_lasting", "_stores", "hits")
+    __slots__ = ("_armed", "_failed_commits", "_lasting", "_stores", "hits")
 
     def __init__(self, plan: Plan) -> None:
         self.hits: dict[Injection, int] = dict.fromkeys(plan, 0)
         self._armed: dict[Point, Injection] = {injection.point: injection for injection in plan}
         self._lasting: list[tuple[Injection, float]] = []
         self._stores: list[tuple[Injection, int]] = []
+        self._failed_commits: list[tuple[Called, LogicalCall, object, int]] = []
 
     def add(self, injection: Injection) -> None:
         """Plan another fault, at a point that has not been passed yet."""
@@ -113,12 +115,43 @@ class Injector:
             if fault.macro:
                 until = now + fault.lasts_s if fault.lasts_s is not None else inf
                 self._lasting.append((injection, until))
+        return self._hit(logical)
+
+    def at_commit(self, called: Called, logical: LogicalCall, rows: object, log: list[Event]) -> Called:
+        """Link a commit to the failed one that it repeats, and give it that one's fault if it lasts."""
+        if called.fault is not None:
+            self._failed_commits.append((called, logical, rows, len(log)))
+            return called
+        for failed, earlier, earlier_rows, position in reversed(self._failed_commits):
+            if any(map(_ends_retries, log[position:])):
+                break
+            if (earlier.operation, earlier.saga) != (logical.operation, logical.saga):
+                continue
+            # A repeated transaction may draw new ids, and then only its tables and its line identify it.
+            is_same = rows == earlier_rows or (called.args, called.site) == (failed.args, failed.site)
+            if is_same and failed.phase is called.phase:
+                fault = self._hit(earlier)
+                return called._replace(
+                    retried_commit=failed.call, fault=None if fault is None else fault.name
+                )
+        return called
+
+    def _hit(self, logical: LogicalCall) -> Fault | None:
+        """Use up one attempt of the fault of a call, if it has any left."""
         if logical.injection is None or logical.left == 0:
             return None
         if logical.left != ALL:
             logical.left -= 1
         self.hits[logical.injection] += 1
         return FAULTS[logical.injection.fault]
+
+    def hits_again(self, point: Point) -> bool:
+        """Use up another attempt of the fault at a point that is no call, and return whether it had one."""
+        injection = self._armed[point]
+        if injection.times != ALL and self.hits[injection] >= injection.times:
+            return False
+        self.hits[injection] += 1
+        return True
 
     def end_lasting(self, logical: LogicalCall) -> None:
         """End the faults that would hit further attempts of a call."""
@@ -168,6 +201,13 @@ class Injector:
             self._stores.append((injection, point.restart))
         self.hits[injection] += 1
         return FAULTS[injection.fault]
+
+
+def _ends_retries(event: Event) -> bool:
+    """Return whether the code has given up, so that the same work now comes from a new delivery."""
+    return isinstance(event, Redelivered | Restarted) or (
+        isinstance(event, HandlerReturned) and bool(event.error)
+    )
 
 
 def _reaches(injection: Injection, point: Point) -> bool:

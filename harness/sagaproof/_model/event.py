@@ -29,6 +29,8 @@ class Called(NamedTuple):
 
     In an agent's turn with several tools, `tool` is the one whose function made the call, if that is known.
     In a workflow, `activity` names the scheduled activity that made it, whatever the attempt.
+
+    Every commit is a call of its own. If it repeats one that had a fault, `retried_commit` is that call.
     """
 
     at: float
@@ -47,11 +49,16 @@ class Called(NamedTuple):
     credentials: tuple[str, ...] = ()
     tool: str = ""
     activity: str = ""
+    retried_commit: int | None = None
 
     @property
     def is_keyed_by_activity(self) -> bool:
         """Whether it is a declared activity that is assumed to be idempotent. The saga never sees its key."""
         return self.key == self.activity
+
+    def repeats(self, failed: Called) -> bool:
+        """Return whether this is a retry of an earlier attempt, by the same process."""
+        return failed.call in (self.call, self.retried_commit) and self.point.restart == failed.point.restart
 
 
 class Applied(NamedTuple):
@@ -84,7 +91,7 @@ class Landed(NamedTuple):
 class Responded(NamedTuple):
     """The caller received the result of an attempt. `ok` means that it saw a success.
 
-    `status` is None if no status line reached the caller.
+    `status` is None if no status line reached the caller. `raised` is the text of a database driver's error.
     """
 
     at: float
@@ -94,6 +101,7 @@ class Responded(NamedTuple):
     learnt: str
     status: int | None
     body: Any
+    raised: str = ""
 
 
 class InvariantFailed(NamedTuple):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from sagaproof._model.operation import COMMIT, EffectClass, Operation
+from sagaproof._model.operation import COMMIT, MODEL_REQUEST, EffectClass, Operation
 from sagaproof._model.point import Phase
 
 
@@ -139,6 +139,11 @@ class Fault:
     def macro(self) -> bool:
         """Whether it affects other calls too."""
         return self.scope is not Scope.CALL
+
+    @property
+    def can_last(self) -> bool:
+        """Whether it can hit the retries of a call, of a transaction or of a request to the model."""
+        return self.spans or (self.trait in {COMMIT, MODEL_REQUEST.name} and self.applied is Application.NO)
 
     @property
     def is_choice(self) -> bool:

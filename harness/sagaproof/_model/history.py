@@ -62,7 +62,8 @@ class History:
 
     `logs` has the errors that the saga logged. In the history that a custom check receives, `accepted` has
     the ids of the leftover effects that the level accepts. For each compensation that a fault made fail,
-    `said_anyway` has the statements that the saga also makes if that call succeeds.
+    `said_anyway` has the statements that the saga also makes if that call succeeds. If it escalated without
+    calling a compensation, `rollback_error` describes any unintended exception that came before.
 
     With `world.together`, `serial` has the fault-free runs in which the sagas go one after the other. In the
     history of one of these sagas, `saga` is its number.
@@ -90,6 +91,7 @@ class History:
         serial: tuple[History, ...] = (),
         saga: int = 0,
         said_anyway: Mapping[int, Counter[str]] | None = None,
+        rollback_error: str = "",
     ) -> None:
         self.script = script
         self.plan = plan
@@ -107,6 +109,7 @@ class History:
         self.serial = serial
         self.saga = saga
         self.said_anyway = said_anyway or {}
+        self.rollback_error = rollback_error
 
     def bare(self) -> History:
         """Return a copy without cached views and without the runs to compare it with."""
@@ -125,6 +128,7 @@ class History:
             accepted=self.accepted,
             saga=self.saga,
             said_anyway=self.said_anyway,
+            rollback_error=self.rollback_error,
         )
 
     @cached

@@ -142,7 +142,7 @@ def _injection(part: str, text: str, column: int, operations: Collection[str]) -
         raise PlanError(
             "a fault cannot happen 0 times", text=text, column=at, advice="Remove it from the plan."
         )
-    if times != 1 and not FAULTS[match["fault"]].spans:
+    if times != 1 and not FAULTS[match["fault"]].can_last:
         raise PlanError(
             f"{match['fault']} has no duration",
             text=text,

@@ -14,6 +14,9 @@ from sagaproof._model.history import History
 _VARYING: Final = re.compile(r"0x[\da-f]+|\d+([.:]\d+)+|\d+ ?m?s\b")
 """Addresses, times and durations differ between runs, and say nothing about a failure."""
 
+_VALUE: Final = re.compile(r"\b(?:[^\W\d]*\d\w*|[a-f]{4,})\b")
+"""A number or a generated id, which may or may not depend on the failure."""
+
 
 def statement_of(source: ErrorLink | Logged | Effect) -> str:
     """Return what an exception, a log record or an alert says."""
@@ -31,3 +34,11 @@ def statements_of(history: History) -> Counter[str]:
     """Count everything that a run says to its caller and to people."""
     sources: list[ErrorLink | Logged | Effect] = [*history.ending.errors, *history.logs, *history.cases]
     return Counter(map(statement_of, sources))
+
+
+def differing_values(one: str, other: str) -> set[int]:
+    """Return the indexes of the values in which two statements differ, if that is their only difference."""
+    if _VALUE.split(one) != _VALUE.split(other):
+        return set()
+    pairs = zip(_VALUE.findall(one), _VALUE.findall(other), strict=True)
+    return {index for index, (mine, theirs) in enumerate(pairs) if mine != theirs}

@@ -20,10 +20,11 @@ def with_update_stacks(history: History) -> History:
     fault_free = history.twin
     if fault_free is None or not fault_free.routine or history.restarted or history.is_interleaved:
         return history
-    failure = next((call for call in history.calls if not call.ok), None)
-    if failure is None or (history.claim is fault_free.claim and not history.ending.is_implied):
+    failures = [call.arrivals[-1].position for call in history.calls if not call.ok]
+    failures += [at for at, relayed in history.failed_relays.items() if not relayed.was_resent]
+    if not failures or (history.claim is fault_free.claim and not history.ending.is_implied):
         return history
-    failed_at = failure.arrivals[-1].position
+    failed_at = min(failures)
     bindings: dict[int, Binding | None] = {}
     usual = _by_field(fault_free)
     for field, updates in _by_field(history).items():

@@ -295,6 +295,15 @@ def _incomplete_compensation(
             in the next."""
 
 
+def _ineffective_compensation(
+    _operation: Operation, _operations: Operations, conduct: Conduct
+) -> Iterator[str]:
+    if conduct.rollback_raised:
+        yield "Fix the line that raises, so that the rollback gets as far as compensating {operations}."
+    else:
+        yield _GENERAL[_M.INEFFECTIVE_COMPENSATION]
+
+
 def _unknown_outcome(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
     yield "After a timeout or a 5xx a call may have been applied, so do not treat it as rejected."
     if operation.restores is not None:
@@ -391,6 +400,7 @@ _SPECIFIC: Final[dict[str, Callable[[Operation, Operations, Conduct], Iterator[s
     _M.DUPLICATE_WRITE: _duplicate_write,
     _M.DOUBLE_COMPENSATION: _double_compensation,
     _M.INCOMPLETE_COMPENSATION: _incomplete_compensation,
+    _M.INEFFECTIVE_COMPENSATION: _ineffective_compensation,
     _M.UNKNOWN_OUTCOME: _unknown_outcome,
     _M.MISSING_COMPENSATION: _missing_compensation,
     _M.COMPENSATION_AFTER_PIVOT: _compensation_after_pivot,

@@ -33,6 +33,7 @@ class Conduct(NamedTuple):
         released_marker: Whether it released a marker while the outcome of the call was unknown.
         order: Who decides that the call comes before the failure.
         rejected: Whether the service rejected the call without a fault.
+        rollback_raised: Whether its own code raised before it could call a compensation.
     """
 
     repeat: Repeat | None = None
@@ -45,6 +46,7 @@ class Conduct(NamedTuple):
     released_marker: bool = False
     order: Order = Order.SAGA
     rejected: bool = False
+    rollback_raised: bool = False
 
 
 class Cause(NamedTuple):

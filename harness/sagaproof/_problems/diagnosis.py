@@ -289,6 +289,7 @@ class _Diagnosis:
             returned=history.ending.is_implied and history.claim is Claim.RAISED,
             crashed=history.restarted,
             order=self._order_at(forward),
+            rollback_raised=bool(history.rollback_error),
         )
         unless, has_amount = tuple(map(str, unless)), _has_amount(forward.first.args)
         return Cause(str(mistake), operation.full, call.first.site, step, unless, conduct, has_amount)
@@ -600,7 +601,10 @@ class _Diagnosis:
         if self._crashed_after(undo):
             return self._cause(Mistake.FORGOTTEN_AFTER_CRASH, undo, Mistake.SILENT_COMPENSATION_FAILURE)
         if not any(fate.is_raised for fate in fates):
-            return self._cause(Mistake.SILENT_COMPENSATION_FAILURE, undo)
+            # An update that sets an earlier value in every run may be a step of a saga without a rollback.
+            may_be_step = undo.operation.is_update and self._history.is_routine(undo)
+            unless = [Mistake.MISSING_COMPENSATION] if may_be_step else []
+            return self._cause(Mistake.SILENT_COMPENSATION_FAILURE, undo, *unless)
         return self._cause(Mistake.MISSING_ESCALATION, undo, Mistake.SILENT_COMPENSATION_FAILURE)
 
     def _escaped_parse_error(self) -> Call | None:

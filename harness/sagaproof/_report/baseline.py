@@ -8,7 +8,7 @@ from difflib import get_close_matches
 from fnmatch import fnmatchcase
 from typing import Any, NamedTuple
 
-from sagaproof._checks.mistakes import Mistake, ids_of
+from sagaproof._checks.mistakes import Mistake, accepted_reasons, ids_of
 from sagaproof._model.plan import Plan
 from sagaproof._report.findings import exit_code, finding_key
 from sagaproof._report.problems import problems_of, reason_of_findings
@@ -115,7 +115,7 @@ def mark_accepted(scenario: ScenarioPart) -> ScenarioPart:
 
 def _reason_for(problem: ProblemPart, scenario: ScenarioPart, valid: list[Known]) -> str | None:
     """Return why the test or the baseline accepts a problem at all its locations, or None."""
-    accepted = {} if scenario.settings is None else dict(scenario.settings.accept)
+    accepted = {} if scenario.settings is None else accepted_reasons(scenario.settings.accept)
     if problem.id in accepted:
         return accepted[problem.id]
     # A problem that was split from several others may be listed in an entry for each of them.

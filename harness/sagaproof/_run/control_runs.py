@@ -7,20 +7,44 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
-from typing import NamedTuple
+from functools import partial
 from weakref import WeakKeyDictionary
 
 from sagaproof._model.event import AtPoint
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
-from sagaproof._model.point import Phase, Point
+from sagaproof._model.point import Phase
 from sagaproof._model.script import Script
-from sagaproof._model.statements import statements_of
+from sagaproof._model.statements import differing_values, statements_of
 
 
-class _Control(NamedTuple):
-    statements: Counter[str]
-    successes: frozenset[Point]
+class _Control:
+    """What a run says, and which of its calls succeed."""
+
+    def __init__(self, history: History) -> None:
+        self.successes = frozenset(call.first.point for call in history.calls if call.ok)
+        self._statements = statements_of(history)
+        self._repeated: Counter[str] | None = None
+
+    def in_terms_of(self, other: Counter[str], repeat: Callable[[], History]) -> Counter[str]:
+        """Return the statements, with another run's values for those that change anyway, like a counter."""
+        statements, added = self._statements.copy(), other - self._statements
+        for own in (self._statements - other).elements():
+            for new in added.elements():
+                differing = differing_values(own, new)
+                if differing and differing <= self._varying_values(own, repeat):
+                    statements[new] += 1
+                    added[new] -= 1
+                    break
+        return statements
+
+    def _varying_values(self, statement: str, repeat: Callable[[], History]) -> set[int]:
+        if self._repeated is None:
+            self._repeated = statements_of(repeat())
+        if statement in self._repeated:
+            return set()
+        differences = (differing_values(statement, again) for again in self._repeated)
+        return min(filter(None, differences), key=len, default=set())
 
 
 class ControlRuns:
@@ -39,7 +63,7 @@ class ControlRuns:
             return {}
         known = self._known.setdefault(fault_free, {})
         if len(history.plan) == 1:
-            known[history.plan] = _summary(history)
+            known[history.plan] = _Control(history)
         if not (history.ending.errors or history.logs or history.cases):
             return {}
         planned = {injection.point for injection in history.plan}
@@ -50,12 +74,8 @@ class ControlRuns:
             earlier = {event.point for event in history.events[: undo.started] if isinstance(event, AtPoint)}
             plan = Plan(injection for injection in history.plan if injection.point in earlier)
             if plan not in known:
-                known[plan] = _summary(run(history.script, plan) if plan else fault_free)
+                known[plan] = _Control(run(history.script, plan) if plan else fault_free)
             if undo.first.point in known[plan].successes:
-                said[undo.index] = known[plan].statements
+                repeat = partial(run, history.script, plan)
+                said[undo.index] = known[plan].in_terms_of(statements_of(history), repeat)
         return said
-
-
-def _summary(history: History) -> _Control:
-    working = (call.first.point for call in history.calls if call.ok)
-    return _Control(statements_of(history), frozenset(working))

@@ -15,6 +15,7 @@ from sagaproof._drivers.frameworks.driver import ModelDriver
 from sagaproof._drivers.frameworks.final_response import final_response, give_up_arguments
 from sagaproof._drivers.frameworks.messages import (
     GIVE_UP,
+    ModelStillUnavailable,
     ModelUnavailable,
     Request,
     Response,
@@ -197,6 +198,8 @@ class _Conversation:
         return Claim.RAISED if has_failed or _GIVE_UP_ID in self._outputs else Claim.COMPLETED
 
     def _respond(self, request: Request) -> Response:
+        if self._is_interrupted and not self._world.gate.relay_again():
+            raise ModelStillUnavailable("the model is overloaded")
         self._outputs.update(request.outputs)
         if self._is_side_request(request):
             return self._respond_to_side_request(request)
@@ -238,6 +241,7 @@ class _Conversation:
         # After a failed call, the script does not say what a model that starts again would do.
         if self._agent.has_only_successes and not self._agent.relay(MODEL_REQUEST):
             self._is_interrupted = True
+            self._world.gate.actor.calls.requested.end()  # what the application does next is no tool call
             raise ModelUnavailable("the model is overloaded")
 
     def _continue_with(self, request: Request) -> None:

@@ -29,6 +29,7 @@ from sagaproof._run.effective_script import FaultFreeRuns
 from sagaproof._run.environment import Environment, Limits, Notes, Observer
 from sagaproof._run.invariants import Invariant, check_system_invariants, check_user_invariants
 from sagaproof._run.late_errors import report_late_errors
+from sagaproof._run.rollback_errors import rollback_error
 from sagaproof._run.stale_conversation import StaleConversation, require_same_requests
 from sagaproof._run.supervisor import Supervisor
 from sagaproof._run.unintercepted_writes import Bypasses
@@ -297,6 +298,7 @@ class Runner:
             return history
         history = with_update_stacks(history)
         history.said_anyway = self._control_runs.said_anyway(history, fault_free, self.run)
+        history.rollback_error = rollback_error(history, self.world.state, self.run)
         return self._fault_free_runs.beside(history, self.run) if history.script.tolerates else history
 
     def _after_turn(self) -> None:

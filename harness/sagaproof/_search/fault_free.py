@@ -84,6 +84,8 @@ def describe_exception(history: History) -> str:
         ending, who = first.ending, f"saga {first.saga}"
     if ending.how != "raised" or not ending.errors:
         return ""
+    if GaveUp in history.kinds and not history.residue:
+        return ""  # the script asked for a rollback, and the exception reports it
     newest = ending.errors[0]
     where = f" ({ending.where})" if ending.where else ""
     text = next(iter(newest.text.splitlines()), "")

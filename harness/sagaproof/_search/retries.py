@@ -17,7 +17,7 @@ from sagaproof._search.settings import Settings
 
 def can_prolong(fault: str, settings: Settings) -> bool:
     """Return whether a fault is prolonged if it is retried. A test that sets `durations` gets only those."""
-    return settings.has_level_durations and FAULTS[fault].spans
+    return settings.has_level_durations and FAULTS[fault].can_last
 
 
 def longer_plans(history: History, settings: Settings, *, has_problem: bool = False) -> tuple[Plan, ...]:
@@ -33,14 +33,10 @@ def longer_plans(history: History, settings: Settings, *, has_problem: bool = Fa
     if not can_prolong(last.fault, settings):
         return ()
     durations: list[int] = []
+    has_lasting_plan = FAULTS[last.fault].spans and "all" in settings.durations
     if last.times == ALL:
         durations.extend(_ends_of_inner_retries(_retries_after(last, history)))
-    elif (
-        last.times == 1
-        and settings.level_omits_lasting_faults
-        and not has_problem
-        and is_retried(last, history)
-    ):
+    elif last.times == 1 and not has_lasting_plan and not has_problem and is_retried(last, history):
         durations.append(ALL)
     others = [injection for injection in plan if injection != last]
     return tuple(Plan.of(last._replace(times=times), *others) for times in durations)
@@ -48,7 +44,12 @@ def longer_plans(history: History, settings: Settings, *, has_problem: bool = Fa
 
 def is_retried(injection: Injection, history: History) -> bool:
     """Return whether the code repeated the attempt at which a fault began, and the fault could last."""
-    return FAULTS[injection.fault].spans and bool(_retries_after(injection, history))
+    if not FAULTS[injection.fault].can_last:
+        return False
+    for position, relayed in history.failed_relays.items():
+        if relayed.point == injection.point:
+            return relayed.was_resent or any(rerun > position for rerun in history.reruns_at)
+    return bool(_retries_after(injection, history))
 
 
 def _last_injection(history: History) -> Injection:
@@ -66,11 +67,7 @@ def _retries_after(injection: Injection, history: History) -> list[Called]:
     failed = next((called for called in attempts if called.point == injection.point), None)
     if failed is None:
         return []  # the point is no call
-    return [
-        later
-        for later in attempts
-        if (later.call, later.point.restart) == (failed.call, failed.point.restart)
-    ]
+    return [later for later in attempts if later.repeats(failed)]
 
 
 def _ends_of_inner_retries(retries: list[Called]) -> Iterator[int]:

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 from _sagaproof_options import CampaignOptions
-from sagaproof._checks.mistakes import ids_of
+from sagaproof._checks.mistakes import accepted_reasons, ids_of
 from sagaproof._model.event import Called
 from sagaproof._model.fault import Fault
 from sagaproof._model.fault_table import FAULTS
@@ -270,7 +270,7 @@ class Settings(CampaignOptions):
     @property
     def accepted_ids(self) -> frozenset[str]:
         """The problems that `accept` lists."""
-        return frozenset(problem for problem, _ in self.accept)
+        return frozenset(accepted_reasons(self.accept))
 
     @property
     def profile(self) -> Profile:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
+from sagaproof._inject.attempts import current_attempt
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
 from sagaproof._model.effect import Record, likeness
@@ -327,6 +328,8 @@ class ObservedSystem(System):
             return None
         known = words_of([(plain(fields), plain(response.decoded())) for fields, response in self._steps])
         known |= words_of(self._requested)
+        if (attempt := current_attempt.get()) is not None:
+            known |= words_of(attempt.workflow_id)
         unknown = [value for value in ids if not mentions(known, value)]
         # A bare number or UUID may be anything, such as an amount or a key. `hold_999` is like `hold_1`.
         forms = {form for form in map(without_numbers, refs) if any(map(str.isalpha, form))}

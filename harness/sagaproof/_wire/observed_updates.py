@@ -66,7 +66,8 @@ class Updates:
         target = max(fitting, key=lambda update: (not update.is_passed, update.effect))
         for last_args, last in self._restores[-1:]:
             # This is a retry, unless a mock without state has shown the same value before both updates.
-            if last_args == args and target.effect < last.effect and target is not last.previous:
+            skips_updates = target.effect < last.effect and target is not last.previous
+            if last_args == args and (skips_updates or target.is_passed):
                 target = last
         for update in stack[stack.index(target) :]:
             update.is_passed = True

@@ -11,6 +11,7 @@ import time
 import uuid
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any, TypeVar
 
 from sagaproof import Scenario, ToolError, World, database
@@ -26,27 +27,50 @@ _FAMILIES = ("commit", "rejection", "early event")
 _log = logging.getLogger(__name__)
 
 
+class _DatabaseDown(sqlite3.OperationalError):
+    """Every attempt of a transaction has failed."""
+
+
 class Order(ABC):
     """The steps that the sagas share. Each transaction is idempotent, so a failed commit can be retried."""
 
     def __init__(self, world: World, order: str) -> None:
         self.world = world
         self.order = order
+        self.errors: list[str] = []
 
     @abstractmethod
     def run(self) -> str:
         """Handle the request, and return its outcome."""
 
+    def handle(self) -> str:
+        """Run the saga, and escalate if the database stays down."""
+        try:
+            return self.run()
+        except _DatabaseDown as error:
+            self.errors.append(repr(error))
+            desk, keys = self.world.direct.desk, [f"{self.order}-charge", f"{self.order}-mail"]
+            package = {"order": self.order, "errors": [*self.errors], "keys": keys}
+            case = {"title": "An order is not stored", "package": package}
+            # Without a database the case cannot be kept for later, so try it as plain text too.
+            for number, form in enumerate([case, {"title": str(case), "package": {}}]):
+                if (
+                    self.call(partial(desk.open_case, **form, key=f"{self.order}-case-{number}")).state
+                    == "done"
+                ):
+                    return "escalated"
+            raise
+
     def commit(self, work: Callable[[sqlite3.Connection], _T]) -> _T:
         """Run a transaction until its commit is confirmed."""
-        for _ in range(_ATTEMPTS - 1):
+        for _ in range(_ATTEMPTS):
             try:
                 with shop_db.transaction(self.world) as db:
                     return work(db)
-            except sqlite3.OperationalError:
-                _log.warning("retrying a commit for order %s", self.order)
-        with shop_db.transaction(self.world) as db:
-            return work(db)
+            except sqlite3.OperationalError as error:
+                _log.warning("a commit for order %s failed", self.order)
+                last_error = error
+        raise _DatabaseDown(str(last_error)) from last_error
 
     def call(self, request: Callable[[], Response]) -> Result:
         """Repeat a request until it succeeds or is rejected. It is refused if no attempt can have applied."""
@@ -55,6 +79,7 @@ class Order(ABC):
             try:
                 return Result("done", request())
             except ToolError as error:
+                self.errors.append(repr(error))
                 if error.status in {403, 404, 422}:
                     break
                 if error.status != 429:
@@ -196,13 +221,13 @@ def _set_up(world: World) -> None:
 def _once(saga_class: type[Order]) -> dict[str, Any]:
     def body(world: World) -> str:
         _set_up(world)
-        return saga_class(world, "4921").run()
+        return saga_class(world, "4921").handle()
 
     return {"body": body}
 
 
 def _redelivered(saga_class: type[Order]) -> dict[str, Any]:
-    return {**_once(saga_class), "redeliver": lambda world: saga_class(world, "4921").run()}
+    return {**_once(saga_class), "redeliver": lambda world: saga_class(world, "4921").handle()}
 
 
 def _listening(saga_class: type[Charges]) -> dict[str, Any]:
@@ -210,7 +235,7 @@ def _listening(saga_class: type[Charges]) -> dict[str, Any]:
         _set_up(world)
         saga = saga_class(world, "4921")
         world.on_event(saga.on_captured, "payment.captured")
-        return saga.run()
+        return saga.handle()
 
     return {"body": body}
 
@@ -218,7 +243,7 @@ def _listening(saga_class: type[Charges]) -> dict[str, Any]:
 def _overlapping(saga_class: type[Order]) -> dict[str, Any]:
     def body(world: World) -> None:
         _set_up(world)
-        world.together(saga_class(world, "4921").run, saga_class(world, "4922").run)
+        world.together(saga_class(world, "4921").handle, saga_class(world, "4922").handle)
 
     return {"body": body}
 
@@ -226,7 +251,7 @@ def _overlapping(saga_class: type[Order]) -> dict[str, Any]:
 def _plant(
     name: str, bug: str, story: str, parts: Mapping[str, Any], *expect: str, faults: int = 1
 ) -> Planted:
-    scenario = Scenario(name, story, ("billing", "mail", f"{__name__}:DATABASE"), **parts)
+    scenario = Scenario(name, story, ("billing", "mail", "desk", f"{__name__}:DATABASE"), **parts)
     return Planted(name, bug, story, scenario, expect, faults=faults if expect else 2, families=_FAMILIES)
 
 

@@ -134,4 +134,10 @@ def is_spoken_of(history: History, failed: Sequence[Call]) -> bool:
 def _names(call: Call, request: Responded) -> tuple[str, ...]:
     """Return the words that could describe a failure: the operation, status, code or kind of error."""
     status = "" if request.status is None else str(request.status)
-    return (call.operation.name, status, error_code(request), *_NAMES_OF.get(request.learnt, ()))
+    return (
+        call.operation.name,
+        status,
+        error_code(request),
+        request.raised,
+        *_NAMES_OF.get(request.learnt, ()),
+    )

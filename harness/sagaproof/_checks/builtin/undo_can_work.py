@@ -14,9 +14,10 @@ from sagaproof._model.history import History
 class UndoCanWork(Builtin):
     """A compensation works when nothing gets in its way.
 
-    No effect remains because its compensation names another object, or because a fake rejects that request
-    although no fault and no other write has intervened. Escalating does not help, since such a compensation
-    fails every time. Reached when a compensation was applied.
+    No effect remains because its compensation names another object, because its code raises before it makes
+    the call, or because a fake rejects that request although no fault and no other write has intervened.
+    Escalating does not help, since such a compensation fails every time. Reached when a compensation was
+    applied.
     """
 
     slug = "undo-can-work"
@@ -42,5 +43,12 @@ class UndoCanWork(Builtin):
                 f"tried to compensate {effect_text(effect)} with a request that cannot work",
                 because=f"{call_at(undo)} {why}",
                 calls=[undo.index, effect.call],
+            )
+        skipped = [fate.effect for fate in fates_of(history).left if fate.reason is Reason.NEVER_TRIED]
+        if skipped and history.rollback_error:
+            return violated(
+                f"the rollback raised {history.rollback_error}",
+                because=f"it did not get as far as compensating {effect_text(skipped[-1])}",
+                calls=[skipped[-1].call],
             )
         return HELD if history.undone_by else NOT_REACHED

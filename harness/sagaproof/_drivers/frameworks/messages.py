@@ -15,6 +15,7 @@ from sagaproof._model.script import PROMPT, ToolCall
 __all__ = [
     "GIVE_UP",
     "PROMPT",
+    "ModelStillUnavailable",
     "ModelUnavailable",
     "OfferedTool",
     "Request",
@@ -33,6 +34,10 @@ GIVE_UP: Final = "give_up"
 
 class ModelUnavailable(Exception):
     """A fault makes this request to the model fail. A model object raises it, and an API responds 503."""
+
+
+class ModelStillUnavailable(ModelUnavailable):
+    """A lasting fault makes a further request fail, and decides about the next one too."""
 
 
 class OfferedTool(NamedTuple):

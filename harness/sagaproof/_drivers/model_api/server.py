@@ -7,7 +7,13 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final
 
-from sagaproof._drivers.frameworks.messages import ModelUnavailable, OfferedTool, Request, Respond
+from sagaproof._drivers.frameworks.messages import (
+    ModelStillUnavailable,
+    ModelUnavailable,
+    OfferedTool,
+    Request,
+    Respond,
+)
 from sagaproof._drivers.model_api import anthropic, gemini, openai_chat, openai_responses
 from sagaproof._drivers.model_api.api import Api, Json, NotUnderstood, Prompt, Reply
 from sagaproof._drivers.model_api.embeddings import embed
@@ -48,7 +54,7 @@ _READ_ONLY_TOOL: Final = re.compile(
 """The types of the tools that the vendor runs, and that change none of the user's systems."""
 
 _ATTEMPTS_IN_OUTAGE: Final = 10
-"""How often a request fails. That outlasts the retries of an SDK, and still ends an endless retry."""
+"""How often a request fails. That outlasts the retries of an SDK, so that the application reacts."""
 
 _SUPPORTED: Final = (
     "sagaproof responds to OpenAI's chat completions, Responses and embeddings, Anthropic's messages and "
@@ -116,6 +122,8 @@ class ModelServer:
         self._note_other_tools(prompt)
         try:
             content = self._respond(self._request(prompt))
+        except ModelStillUnavailable:
+            return api.overloaded
         except ModelUnavailable:
             self._failing = [request.body] * (_ATTEMPTS_IN_OUTAGE - 1)
             return api.overloaded

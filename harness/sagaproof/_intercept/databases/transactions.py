@@ -180,7 +180,9 @@ class Watched(ABC):
         if not reply.ok:
             if is_applied:
                 self.lose_connection()
-            raise tagged(self.error(is_committed=is_applied), reply.call)
+            failure = self.error(is_committed=is_applied)
+            gate.note_raised(reply.call, failure)
+            raise tagged(failure, reply.call)
         return result
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from sagaproof._checks.mistakes import accepted_reasons
 from sagaproof._report.build.tally import skip_reason
 from sagaproof._report.findings import group_by_run
 from sagaproof._report.formatting import plural
@@ -121,7 +122,7 @@ def accepted_lines(scenario: ScenarioPart) -> list[str]:
 
 
 def _accepted_by_test(scenario: ScenarioPart) -> list[ProblemPart]:
-    accepted = {} if scenario.settings is None else dict(scenario.settings.accept)
+    accepted = {} if scenario.settings is None else accepted_reasons(scenario.settings.accept)
     return [problem for problem in scenario.problems if problem.id in accepted]
 
 

@@ -90,7 +90,7 @@ def _describe(
         words = _CRASH_TEXTS.get((fault.name, at_write), words)
     if at_commit:
         words = _COMMIT_TEXTS.get(fault.name, words)
-    if injection.times == ALL and fault.spans:
+    if injection.times == ALL and fault.can_last:
         words += ", on every attempt"
     elif injection.times > 1:
         words += f", {injection.times} times"

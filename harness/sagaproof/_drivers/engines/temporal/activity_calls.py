@@ -88,6 +88,7 @@ class ActivityCalls(worker.Interceptor):
         if self.gate is None:
             return await run()
         calls = attempt.calls = self.gate.begin_attempt(f"{name}-{attempt.activity.number}")
+        calls.workflow_id = info.workflow_id or ""
         try:
             if handler is None:
                 result = await run()
