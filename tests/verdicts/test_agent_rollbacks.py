@@ -133,3 +133,17 @@ def test_a_loop_that_unwinds_without_telling_the_model_has_given_it_no_result():
 
     script = Script("two", tuple(ToolCall("credit", {"amount": n}) for n in (100, 200)), is_cut=False)
     assert problems(replayed(script, "billing.issue_credit.2=422", agents.model_api(loop))) == set()
+
+
+def test_a_loop_that_ignores_a_failure_and_tells_the_model_nothing_does_not_pass():
+    def loop(prompt):
+        tools = [{"type": "function", "function": {"name": "credit", "parameters": {"type": "object"}}}]
+        request = {"model": "m", "messages": [{"role": "user", "content": prompt}], "tools": tools}
+        httpx.post("https://model.test/v1/chat/completions", json=request)
+        httpx.post("https://billing.test/credits", json={"customer": "cus_7", "amount": 100})
+        httpx.put("https://crm.test/tickets/9104/status", json={"status": "solved"})
+        return "The credit is on its way."
+
+    script = Script("one", (ToolCall("credit", {}),), is_cut=False)
+    campaign = replayed(script, "billing.issue_credit.1=422", agents.model_api(loop))
+    assert "completed-is-complete" in dict(found(campaign))
