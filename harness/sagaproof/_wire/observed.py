@@ -250,7 +250,9 @@ class ObservedSystem(System):
             return None
         values = _values(undo, args)
         update = updates.begin_restore(values) or updates.current(values)
-        return None if update is None else self.gate.world.standing.effects[update.effect].call
+        effects = self.gate.world.standing.effects
+        # An exception may have interrupted the update before its effect was recorded.
+        return None if update is None or update.effect >= len(effects) else effects[update.effect].call
 
     def encode(self, reply: Reply) -> Response:
         """Return the backend's own response, or an injected error as JSON."""

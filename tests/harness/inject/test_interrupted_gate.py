@@ -5,8 +5,9 @@ from contextlib import suppress
 from itertools import count
 
 import pytest
+from tests.campaigns import attempt
 
-from sagaproof import ToolError
+from sagaproof import ToolError, explore, observed, write
 from sagaproof._checks.catalogue import ALL
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.world_handle import WorldHandle
@@ -72,4 +73,36 @@ def test_the_history_is_valid_wherever_a_call_is_interrupted(plan):
             assert not judge.errors
             if interrupter.left:
                 break
+    assert lines > 200
+
+
+class Tickets:
+    def assign(self, ticket_id, owner):
+        return {"id": ticket_id, "owner": owner}
+
+    def close(self, ticket_id):
+        raise RuntimeError(ticket_id)
+
+
+def test_an_observed_update_can_be_restored_wherever_it_is_interrupted():
+    interrupters = []
+
+    def saga(tickets):
+        tickets.assign("t_1", "ada")
+        tracer = sys.gettrace()
+        interrupters.append(Interrupter(lines))
+        with suppress(Interrupt):
+            sys.settrace(interrupters[-1])
+            tickets.assign("t_1", "bo")
+        sys.settrace(tracer)
+        with suppress(RuntimeError):
+            tickets.close("t_1")
+        tickets.assign("t_1", "ada")
+
+    systems = [observed(Tickets, writes=[write("assign", undo="assign"), write("close")])]
+    for lines in count(1, 7):
+        campaign = attempt(explore(saga=saga, systems=systems)(lambda: saga(Tickets())), "")
+        assert (lines, campaign.errors, campaign.replayed.ending.how) == (lines, [], "returned")
+        if interrupters[-1].left:
+            break
     assert lines > 200
