@@ -12,7 +12,8 @@ import celery
 import httpx
 import pytest
 import tenacity
-from tests.campaigns import explored, problems
+from tests.campaigns import explored, fixes_of, problems
+from tests.messages import assert_any_message
 
 from sagaproof import ToolError, explore, observed, write
 from sagaproof._report.baseline import mark_accepted
@@ -138,6 +139,23 @@ def test_the_reversal_of_an_older_credit_is_a_step_and_no_failed_undo():
         return "completed"
 
     assert problems(explored(test)) == set()
+
+
+def test_an_undo_by_an_expired_key_is_advised_to_use_the_id():
+    @explore()
+    def test(world):
+        world.billing.add_customer("cus_7")
+        billing = world.direct.billing
+        billing.issue_credit(customer="cus_7", amount=100, key="first")
+        try:
+            billing.issue_credit(customer="cus_7", amount=200, key="second")
+        except TimeoutError:
+            for key in ("second", "first"):
+                billing.undo_by_key("issue_credit", key)
+            return "compensated"
+        return "completed"
+
+    assert_any_message(fixes_of(explored(test, "billing.issue_credit.2=key-expired")), "expired")
 
 
 class Shop:

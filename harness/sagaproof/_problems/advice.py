@@ -289,6 +289,10 @@ def _incomplete_compensation(
         yield """The service rejects {operations} as it is sent. Use the id and the account of the step, and a
             call that the state of its object allows."""
         return
+    if conduct.by_lost_key:
+        yield """{operations} found nothing under the key of its step, as happens when that key has expired.
+            If the step has returned an id, compensate by that id."""
+        return
     yield _GENERAL[_M.INCOMPLETE_COMPENSATION]
     if operation.restores is not None and operation.restores[1] == ANY_FIELD:
         yield """If the service moves a field only forward, clear it in one call, and write its previous value

@@ -33,6 +33,7 @@ class Conduct(NamedTuple):
         released_marker: Whether it released a marker while the outcome of the call was unknown.
         order: Who decides that the call comes before the failure.
         rejected: Whether the service rejected the call without a fault.
+        by_lost_key: Whether a compensation named the key of its step, and the service found nothing.
         rollback_raised: Whether its own code raised before it could call a compensation.
     """
 
@@ -46,6 +47,7 @@ class Conduct(NamedTuple):
     released_marker: bool = False
     order: Order = Order.SAGA
     rejected: bool = False
+    by_lost_key: bool = False
     rollback_raised: bool = False
 
 

@@ -32,6 +32,7 @@ from sagaproof._model.fault import Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.interleaving import DEADLOCK, is_preempted
+from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 from sagaproof._problems.cause import Cause, Conduct, Order
@@ -546,7 +547,9 @@ class _Diagnosis:
         if fate.reason is Reason.ARRIVED_LATE:
             return self._cause(Mistake.LATE_EFFECT, undos_for(self._history, fate.effect)[-1])
         cause = self._cause(Mistake.INCOMPLETE_COMPENSATION, fate.cause, Mistake.INEFFECTIVE_COMPENSATION)
-        return cause._replace(conduct=cause.conduct._replace(rejected=not fate.cause.ok))
+        by_lost_key = mentions(words_of(fate.cause.first.args), fate.effect.key) and not fate.cause.effects
+        conduct = cause.conduct._replace(rejected=not fate.cause.ok, by_lost_key=by_lost_key)
+        return cause._replace(conduct=conduct)
 
     def _not_compensated(self, fate: Fate, call: Call) -> Cause:
         history = self._history
