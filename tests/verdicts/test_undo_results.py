@@ -6,6 +6,8 @@ import asyncio
 import itertools
 import json
 import logging
+import time
+import uuid
 from contextlib import ExitStack, suppress
 
 import celery
@@ -263,6 +265,28 @@ def test_a_number_that_changes_in_every_run_reports_nothing(counts_failures):
         raise error
 
     assert after_two_credits(roll_back) == (set() if counts_failures else {"silent-compensation-failure"})
+
+
+@pytest.mark.parametrize("incident", [uuid.uuid4, lambda: int(time.time())], ids=["random", "time"])
+@pytest.mark.parametrize("counts_failures", [False, True])
+def test_a_value_that_the_retries_of_an_undo_shift_reports_nothing(incident, counts_failures):
+    def roll_back(direct, issued, error):
+        failures = 0
+        for credit in issued:
+            try:
+                direct.billing.reverse_credit(credit_id=credit["id"], key=str(uuid.uuid4()))
+            except ToolError:
+                time.sleep(2)
+                try:
+                    direct.billing.reverse_credit(credit_id=credit["id"], key=str(uuid.uuid4()))
+                except ToolError:
+                    failures += counts_failures
+        log.error("incident %s: rolled back with %d errors", incident(), failures)
+        raise error
+
+    expected = set() if counts_failures else {"silent-compensation-failure"}
+    plan = "crm.set_ticket_status.1=422,billing.reverse_credit.1=503/all"
+    assert after_two_credits(roll_back, plan=plan) == expected
 
 
 @pytest.mark.parametrize(

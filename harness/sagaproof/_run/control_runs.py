@@ -16,6 +16,9 @@ from sagaproof._model.plan import Plan
 from sagaproof._model.point import Phase
 from sagaproof._model.script import Script
 from sagaproof._model.statements import differing_values, statements_of
+from sagaproof.errors import NotInjected
+
+_Run = Callable[[Script, Plan], History]
 
 
 class _Control:
@@ -27,7 +30,7 @@ class _Control:
         self._repeated: Counter[str] | None = None
 
     def in_terms_of(self, other: Counter[str], repeat: Callable[[], History]) -> Counter[str]:
-        """Return the statements, with another run's values for those that change anyway, like a counter."""
+        """Return the statements, with another run's values for those that change anyway, like a UUID."""
         statements, added = self._statements.copy(), other - self._statements
         for own in (self._statements - other).elements():
             for new in added.elements():
@@ -40,7 +43,10 @@ class _Control:
 
     def _varying_values(self, statement: str, repeat: Callable[[], History]) -> set[int]:
         if self._repeated is None:
-            self._repeated = statements_of(repeat())
+            try:
+                self._repeated = statements_of(repeat())
+            except NotInjected:  # the calls depend on the time or on chance, so this run shows nothing
+                self._repeated = self._statements
         if statement in self._repeated:
             return set()
         differences = (differing_values(statement, again) for again in self._repeated)
@@ -48,15 +54,19 @@ class _Control:
 
 
 class ControlRuns:
-    """Caches a summary of each control run. The search has usually made it already, as the parent plan."""
+    """Caches a summary of each control run. The search has usually made it already, as the parent plan.
 
-    def __init__(self) -> None:
+    `run_varied` makes a run at another time and with other random values. A failed compensation may shift
+    both, for example by waiting between its attempts, and that alone does not report it.
+    """
+
+    def __init__(self, run: _Run, run_varied: _Run) -> None:
+        self._run = run
+        self._run_varied = run_varied
         # A machine's scripts share their name, so the fault-free run stands for the script.
         self._known: WeakKeyDictionary[History, dict[Plan, _Control]] = WeakKeyDictionary()
 
-    def said_anyway(
-        self, history: History, fault_free: History, run: Callable[[Script, Plan], History]
-    ) -> dict[int, Counter[str]]:
+    def said_anyway(self, history: History, fault_free: History) -> dict[int, Counter[str]]:
         """Return the `History.said_anyway` of a run."""
         undos = [call for call in history.calls if call.phase is Phase.UNDO]
         if not undos or history.plan.has_choices or history.is_interleaved or history.ending.how == "hung":
@@ -74,8 +84,8 @@ class ControlRuns:
             earlier = {event.point for event in history.events[: undo.started] if isinstance(event, AtPoint)}
             plan = Plan(injection for injection in history.plan if injection.point in earlier)
             if plan not in known:
-                known[plan] = _Control(run(history.script, plan) if plan else fault_free)
+                known[plan] = _Control(self._run(history.script, plan) if plan else fault_free)
             if undo.first.point in known[plan].successes:
-                repeat = partial(run, history.script, plan)
+                repeat = partial(self._run_varied, history.script, plan)
                 said[undo.index] = known[plan].in_terms_of(statements_of(history), repeat)
         return said

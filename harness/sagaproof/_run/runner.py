@@ -80,7 +80,7 @@ class Runner:
         self._observer = observer
         self._env = Environment(world, limits, hosts, allow_hosts, observer)
         self._fault_free_runs = FaultFreeRuns()
-        self._control_runs = ControlRuns()
+        self._control_runs = ControlRuns(self.run, self._run_varied)
         self._real = RealCrash(self._env) if real else None
         self._host = host
         self._sampled: set[str] = set()
@@ -234,6 +234,16 @@ class Runner:
                 self._repeatable_tools |= tools
         return history
 
+    @contextmanager
+    def _varied(self) -> Iterator[None]:
+        """Give the runs inside another time and other random values."""
+        with self._env.other_randomness(), self.clock_ahead(_OTHER_TIME_S):
+            yield
+
+    def _run_varied(self, script: Script, plan: Plan) -> History:
+        with self._varied():
+            return self.run(script, plan)
+
     def use_new_conversation_ids(self) -> None:
         """Stop seeding the ids that an agent draws before its first tool call, after `StaleConversation`."""
         self._env.has_new_conversation_ids = True
@@ -248,7 +258,7 @@ class Runner:
                 self._sampled.add(script.name)
                 normalizer = self._env.dispatcher.normalizer
                 first = normalizer.start_sample()
-                with self._env.other_randomness(), self.clock_ahead(_OTHER_TIME_S):
+                with self._varied():
                     run_once(script, self._reset(script, EMPTY), None)
                 second = normalizer.start_sample()
                 run_once(script, self._reset(script, EMPTY), None)
@@ -297,7 +307,7 @@ class Runner:
         if history.is_aborted or fault_free.is_aborted:
             return history
         history = with_update_stacks(history)
-        history.said_anyway = self._control_runs.said_anyway(history, fault_free, self.run)
+        history.said_anyway = self._control_runs.said_anyway(history, fault_free)
         history.rollback_error = rollback_error(history, self.world.state, self.run)
         return self._fault_free_runs.beside(history, self.run) if history.script.tolerates else history
 
