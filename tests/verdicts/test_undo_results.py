@@ -267,11 +267,18 @@ def test_a_number_that_changes_in_every_run_reports_nothing(counts_failures):
     assert after_two_credits(roll_back) == (set() if counts_failures else {"silent-compensation-failure"})
 
 
-@pytest.mark.parametrize("incident", [uuid.uuid4, lambda: int(time.time())], ids=["random", "time"])
+SHIFTED = {
+    "random": lambda _: uuid.uuid4(),
+    "time": lambda _: int(time.time()),
+    "duration": lambda began: int(time.monotonic() - began),
+}
+
+
+@pytest.mark.parametrize("value", SHIFTED)
 @pytest.mark.parametrize("counts_failures", [False, True])
-def test_a_value_that_the_retries_of_an_undo_shift_reports_nothing(incident, counts_failures):
+def test_a_value_that_the_retries_of_an_undo_shift_reports_nothing(value, counts_failures):
     def roll_back(direct, issued, error):
-        failures = 0
+        failures, began = 0, time.monotonic()
         for credit in issued:
             try:
                 direct.billing.reverse_credit(credit_id=credit["id"], key=str(uuid.uuid4()))
@@ -281,12 +288,29 @@ def test_a_value_that_the_retries_of_an_undo_shift_reports_nothing(incident, cou
                     direct.billing.reverse_credit(credit_id=credit["id"], key=str(uuid.uuid4()))
                 except ToolError:
                     failures += counts_failures
-        log.error("incident %s: rolled back with %d errors", incident(), failures)
+        log.error("rolled back (%s) with %d errors", SHIFTED[value](began), failures)
         raise error
 
     expected = set() if counts_failures else {"silent-compensation-failure"}
     plan = "crm.set_ticket_status.1=422,billing.reverse_credit.1=503/all"
     assert after_two_credits(roll_back, plan=plan) == expected
+
+
+@pytest.mark.parametrize("counts_failures", [False, True])
+def test_a_count_of_failures_is_a_report_although_a_deadline_could_change_it(counts_failures):
+    incidents = itertools.count()
+
+    def roll_back(direct, issued, error):
+        left, deadline = len(issued), time.monotonic() + 0.5
+        for credit in issued:
+            with suppress(ToolError):
+                if time.monotonic() < deadline:
+                    direct.billing.reverse_credit(credit_id=credit["id"])
+                    left -= 1
+        log.error("incident %d: %d credits are left", next(incidents), left * counts_failures)
+        raise error
+
+    assert after_two_credits(roll_back) == (set() if counts_failures else {"silent-compensation-failure"})
 
 
 @pytest.mark.parametrize(

@@ -477,7 +477,7 @@ class Gate:
             called = self._injector.at_commit(called, logical, delivery.request, world.log)
             fault = None if called.fault is None else FAULTS[called.fault]
         world.log.append(called)
-        clock.elapsed += LATENCY_S
+        clock.elapsed += LATENCY_S + clock.lag
         if self.hooks.on_call is not None:
             self.hooks.on_call(logical.phase, operation)
         return Admission(system, delivery, operation, logical, point, fault, timeout_s)

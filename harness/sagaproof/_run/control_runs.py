@@ -7,29 +7,36 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
+from typing import Final
 from weakref import WeakKeyDictionary
 
 from sagaproof._model.event import AtPoint
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
-from sagaproof._model.point import Phase
+from sagaproof._model.point import Phase, Point
 from sagaproof._model.script import Script
 from sagaproof._model.statements import differing_values, statements_of
 from sagaproof.errors import NotInjected
 
-_Run = Callable[[Script, Plan], History]
+_LAGS_S: Final = (1.0, 0.0)
+"""How much longer each call takes in a repeated run. Without a lag, no deadline of the saga can pass."""
+
+
+def _successes(history: History) -> frozenset[Point]:
+    return frozenset(call.first.point for call in history.calls if call.ok)
 
 
 class _Control:
     """What a run says, and which of its calls succeed."""
 
     def __init__(self, history: History) -> None:
-        self.successes = frozenset(call.first.point for call in history.calls if call.ok)
+        self.successes = _successes(history)
         self._statements = statements_of(history)
         self._repeated: Counter[str] | None = None
 
-    def in_terms_of(self, other: Counter[str], repeat: Callable[[], History]) -> Counter[str]:
+    def in_terms_of(self, other: Counter[str], repeat: Callable[[float], History]) -> Counter[str]:
         """Return the statements, with another run's values for those that change anyway, like a UUID."""
         statements, added = self._statements.copy(), other - self._statements
         for own in (self._statements - other).elements():
@@ -41,26 +48,34 @@ class _Control:
                     break
         return statements
 
-    def _varying_values(self, statement: str, repeat: Callable[[], History]) -> set[int]:
+    def _varying_values(self, statement: str, repeat: Callable[[float], History]) -> set[int]:
         if self._repeated is None:
-            try:
-                self._repeated = statements_of(repeat())
-            except NotInjected:  # the calls depend on the time or on chance, so this run shows nothing
-                self._repeated = self._statements
+            self._repeated = self._statements_again(repeat)
         if statement in self._repeated:
             return set()
         differences = (differing_values(statement, again) for again in self._repeated)
         return min(filter(None, differences), key=len, default=set())
 
+    def _statements_again(self, repeat: Callable[[float], History]) -> Counter[str]:
+        """Return what a repeated run says. If other calls succeed in it, it has reason to differ."""
+        for lag_s in _LAGS_S:
+            with suppress(NotInjected):
+                again = repeat(lag_s)
+                if _successes(again) == self.successes:
+                    return statements_of(again)
+        return self._statements
+
 
 class ControlRuns:
     """Caches a summary of each control run. The search has usually made it already, as the parent plan.
 
-    `run_varied` makes a run at another time and with other random values. A failed compensation may shift
-    both, for example by waiting between its attempts, and that alone does not report it.
+    `run_varied` makes a run at another time, with other random values, and with a lag in each call. A failed
+    compensation may shift times, durations and random ids by its retries, and that alone does not report it.
     """
 
-    def __init__(self, run: _Run, run_varied: _Run) -> None:
+    def __init__(
+        self, run: Callable[[Script, Plan], History], run_varied: Callable[[Script, Plan, float], History]
+    ) -> None:
         self._run = run
         self._run_varied = run_varied
         # A machine's scripts share their name, so the fault-free run stands for the script.

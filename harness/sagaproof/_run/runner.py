@@ -89,7 +89,7 @@ class Runner:
         """The tools whose requests are known not to contain a new conversation id."""
         self._serial: dict[str, tuple[History, ...]] = {}
         """The serial runs of each script that calls `world.together`. They are made when first needed."""
-        self._skew_s = 0.0
+        self._skew_s = self._lag_s = 0.0
         if real and self._env.databases.all:
             raise UsageError(
                 'crash="real" does not work with database()',
@@ -240,9 +240,13 @@ class Runner:
         with self._env.other_randomness(), self.clock_ahead(_OTHER_TIME_S):
             yield
 
-    def _run_varied(self, script: Script, plan: Plan) -> History:
-        with self._varied():
-            return self.run(script, plan)
+    def _run_varied(self, script: Script, plan: Plan, lag_s: float) -> History:
+        self._lag_s = lag_s
+        try:
+            with self._varied():
+                return self.run(script, plan)
+        finally:
+            self._lag_s = 0.0
 
     def use_new_conversation_ids(self) -> None:
         """Stop seeding the ids that an agent draws before its first tool call, after `StaleConversation`."""
@@ -329,7 +333,7 @@ class Runner:
             self._env, self.driver, script, plan, claim=self._claim, hooks=hooks, sites=self._sites, real=real
         )
         self.world.begin(supervisor.gate)
-        self.world.clock.skew = self._skew_s
+        self.world.clock.skew, self.world.clock.lag = self._skew_s, self._lag_s
         self._env.journals.begin()
         self._env.error_log.take()
         return supervisor

@@ -16,13 +16,14 @@ class Clock:
 
     `skew` is how far the saga's wall clock is ahead of the services'. `asked` says whether the saga has read
     its wall clock, and `timed` its monotonic clock. `skipped` is the part of `elapsed` that the test has
-    added with `advance`. `on_move` lets the services do what has become due.
+    added with `advance`. `lag` is added to the duration of each call. `on_move` lets the services do what
+    has become due.
     """
 
-    __slots__ = ("asked", "elapsed", "on_move", "skew", "skipped", "timed")
+    __slots__ = ("asked", "elapsed", "lag", "on_move", "skew", "skipped", "timed")
 
     def __init__(self) -> None:
-        self.elapsed = self.skew = self.skipped = 0.0
+        self.elapsed = self.skew = self.skipped = self.lag = 0.0
         self.asked = self.timed = False
         self.on_move: Callable[[], None] | None = None
 
@@ -42,7 +43,7 @@ class Clock:
 
     def begin(self) -> None:
         """Reset the clock for a new run."""
-        self.elapsed = self.skew = self.skipped = 0.0
+        self.elapsed = self.skew = self.skipped = self.lag = 0.0
         self.asked = self.timed = False
 
     def isoformat(self) -> str:
