@@ -29,7 +29,7 @@ def _successes(history: History) -> frozenset[Point]:
 
 
 class _Control:
-    """What a run says, and which of its calls succeed."""
+    """The statements of a run, and its successful calls."""
 
     def __init__(self, history: History) -> None:
         self.successes = _successes(history)
@@ -57,7 +57,7 @@ class _Control:
         return min(filter(None, differences), key=len, default=set())
 
     def _statements_again(self, repeat: Callable[[float], History]) -> Counter[str]:
-        """Return what a repeated run says. If other calls succeed in it, it has reason to differ."""
+        """Return the statements of a repeated run in which the same calls succeed."""
         for lag_s in _LAGS_S:
             with suppress(NotInjected):
                 again = repeat(lag_s)

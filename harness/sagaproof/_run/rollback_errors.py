@@ -26,7 +26,7 @@ from sagaproof._world.world import World
 
 _RAISE: Final = dis.opmap["RAISE_VARARGS"]
 _BUGS: Final = (ArithmeticError, AttributeError, LookupError, NameError, TypeError, ValueError)
-"""What the interpreter raises for an expression that it cannot evaluate."""
+"""The exceptions that the interpreter raises for an expression that it cannot evaluate."""
 
 _NO_ERRORS: Final = (StopIteration, StopAsyncIteration, GeneratorExit)
 
