@@ -89,6 +89,52 @@ def test_restores_of_one_field_are_matched_in_stack_order():
     assert problems(replayed(Script("three", calls, is_cut=False), "crm.set_ticket_status.3=lost")) == set()
 
 
+def test_a_mail_that_stays_is_no_wrong_order_of_the_restores_after_it():
+    class Mailing(Support):
+        def reply(self, key):
+            return self.direct.mail.send(to="kim@acme.test", subject="Hello", body="Done.", key=key)
+
+    values = ("open", "solved", "solved", "open")
+    calls = [ToolCall("status", {"to": to}, f"c{n}") for n, to in enumerate(values)]
+    script = Script("five", (ToolCall("reply", {}, "mail"), *calls), give_up_after=5)
+    assert problems(replayed(script, "", Mailing)) == {"compensation-after-pivot"}
+
+
+def test_a_machine_cancels_the_pivot_with_a_single_example():
+    class Cancellable(Support):
+        has_replied = False
+
+        async def call(self, tool, args, call_id):
+            if tool == "credit":
+                return super().call(tool, args, call_id)
+            message = {"to": "kim@acme.test", "subject": "Hello", "body": "Done."}
+            try:
+                async with httpx.AsyncClient() as client:
+                    response = await client.post("https://mail.test/messages", json=message)
+            except httpx.HTTPError:  # but not CancelledError
+                self.has_replied = True
+                raise
+            self.has_replied |= not response.is_client_error
+            return response.raise_for_status().json()
+
+        def give_up(self):
+            if not self.has_replied:
+                return super().give_up()
+            self.direct.desk.open_case(title="Check 9104", package={"done": self.results})
+            return "escalated"
+
+    class Machine(AgentMachine):
+        agent = Cancellable
+        tools = {"credit": {}, "reply": {}}  # noqa: RUF012
+        options = {"level": "basic", "exclude": {"billing.*=*": "only the pivot matters"}}  # noqa: RUF012
+        call_after_end = None
+        set_up = staticmethod(set_up)
+
+    Machine.TestCase.settings = hypothesis.settings(max_examples=1, database=None, derandomize=True)
+    with pytest.raises(AssertionError, match=r"mail\.send\.1=cancel"):
+        Machine.TestCase().runTest()
+
+
 def test_a_call_after_the_end_is_no_skipped_compensation():
     first, late = ToolCall("status", {"to": "pending"}, "c1"), ToolCall("credit", {}, "c2")
 

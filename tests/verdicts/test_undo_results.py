@@ -15,7 +15,7 @@ import httpx
 import pytest
 import tenacity
 from tests.campaigns import explored, fixes_of, problems
-from tests.messages import assert_any_message
+from tests.messages import assert_any_message, assert_message
 
 from sagaproof import ToolError, explore, observed, write
 from sagaproof._report.baseline import mark_accepted
@@ -158,6 +158,74 @@ def test_an_undo_by_an_expired_key_is_advised_to_use_the_id():
         return "completed"
 
     assert_any_message(fixes_of(explored(test, "billing.issue_credit.2=key-expired")), "expired")
+
+
+def escalating(*, compensates, **options):
+    @explore(families=["rejection"], **options)
+    def test(world):
+        world.billing.add_customer("cus_7")
+        credit = world.direct.billing.issue_credit(customer="cus_7", amount=100)
+        try:
+            world.direct.mail.send(to="kim@acme.test", subject="Hello", body="Done.")
+        except ToolError as error:
+            if compensates:
+                world.direct.billing.reverse_credit(credit_id=credit["id"])
+            world.direct.desk.open_case(title=repr(error), package=credit)
+            return "escalated"
+        return "completed"
+
+    return test
+
+
+@pytest.mark.parametrize(
+    ("compensates", "expected"),
+    [
+        (False, ("missing-compensation", "billing.issue_credit")),
+        (True, ("rejected-pivot-unwinds", "mail.send")),
+    ],
+)
+def test_a_rejected_pivot_is_never_the_step_to_compensate(compensates, expected):
+    campaign = explored(escalating(compensates=compensates), "mail.send.1=422")
+    [problem] = build_scenario(Outcome(campaign)).problems
+    assert (problem.id, problem.locations[0].operation) == expected
+    assert_message(problem.fix)
+
+
+def test_its_former_id_still_accepts_a_needless_escalation():
+    test = escalating(compensates=True, accept={"missing-compensation": "known"})
+    [problem] = mark_accepted(build_scenario(Outcome(explored(test, "mail.send.1=422")))).problems
+    assert (problem.id, bool(problem.known)) == ("rejected-pivot-unwinds", True)
+
+
+def test_a_step_that_is_escalated_without_a_retry_is_advised_to_retry():
+    @explore()
+    def test(world):
+        world.crm.add_ticket("9104")
+        sent = world.direct.mail.send(to="kim@acme.test", subject="Hello", body="Done.")
+        try:
+            world.direct.crm.set_ticket_status(ticket_id="9104", status="solved")
+        except ToolError as error:
+            world.direct.desk.open_case(title=repr(error), package=sent)
+            return "escalated"
+        return "completed"
+
+    assert_any_message(fixes_of(explored(test, "crm.set_ticket_status.1=503")), "retry")
+
+
+def test_an_unchecked_response_to_an_undo_is_named_after_the_undo():
+    @explore()
+    def test(world):
+        world.billing.add_customer("cus_7")
+        credit = world.direct.billing.issue_credit(customer="cus_7", amount=100)
+        try:
+            world.direct.billing.issue_credit(customer="cus_7", amount=200)
+        except ToolError:
+            world.direct.billing.reverse_credit(credit_id=credit["id"])
+            raise
+
+    campaign = explored(test, "billing.issue_credit.2=422,billing.reverse_credit.1=soft-error")
+    titles = {problem.id: problem.title for problem in build_scenario(Outcome(campaign)).problems}
+    assert_message(titles["unchecked-response"], "billing.reverse_credit")
 
 
 class Shop:

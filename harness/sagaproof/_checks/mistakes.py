@@ -149,9 +149,13 @@ _OF_THE_ROLLBACK: Final = frozenset(
 )
 """Mistakes in the rollback itself. The fixes of most other problems rely on it, so these are listed first."""
 
+_IDS_IN_0_2_0: Final[dict[str, tuple[str, ...]]] = {
+    _M.INEFFECTIVE_COMPENSATION: (_M.MISSING_COMPENSATION, _M.INCOMPLETE_COMPENSATION),
+    "rejected-pivot-unwinds": (_M.MISSING_COMPENSATION,),
+}
 _FORMER_IDS: Final[dict[str, tuple[str, ...]]] = {
     _M.NO_ROLLBACK: (_M.MISSING_COMPENSATION, _M.MISSING_ESCALATION, _M.ROWS_LEFT),
-    _M.INEFFECTIVE_COMPENSATION: (_M.MISSING_COMPENSATION, _M.INCOMPLETE_COMPENSATION),
+    **_IDS_IN_0_2_0,
 }
 
 _ORDER: Final = {mistake: position for position, mistake in enumerate(_ENTRIES)}
@@ -160,9 +164,10 @@ _ORDER: Final = {mistake: position for position, mistake in enumerate(_ENTRIES)}
 def accepted_reasons(accept: Iterable[tuple[str, str]]) -> dict[str, str]:
     """Return the reason for each mistake that `accept=` covers, by its id or by one that it had in 0.2.0."""
     reasons = dict(accept)
-    for former in _FORMER_IDS[_M.INEFFECTIVE_COMPENSATION]:
-        if former in reasons:
-            reasons.setdefault(_M.INEFFECTIVE_COMPENSATION, reasons[former])
+    for mistake, former_ids in _IDS_IN_0_2_0.items():
+        for former in former_ids:
+            if former in reasons:
+                reasons.setdefault(mistake, reasons[former])
     return reasons
 
 
@@ -199,7 +204,7 @@ def title_of(mistake: str, step: str, operation: str = "") -> str:
 
     `operation` is the call at fault: the step itself or its compensation.
     """
-    if mistake in {_M.BLIND_RETRY, _M.EARLY_RETRY}:
+    if mistake in {_M.BLIND_RETRY, _M.EARLY_RETRY, _M.UNCHECKED_RESPONSE}:
         step = operation or step
     if mistake not in _ENTRIES:
         return f"the check {mistake} is violated"

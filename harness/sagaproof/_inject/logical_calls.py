@@ -101,7 +101,8 @@ class LogicalCall:
     `left` is the number of further attempts that its `injection` will hit. `requested` holds the agent's
     requests at its first attempt. `caller` is the thread or task of its latest attempt, with the number of
     caller changes in the run so far. `overtaken` is as in `Called`. `saga` is as in `Switched`. `path` is the
-    `call_path` of an update that is a step, although it sets an earlier value again.
+    `call_path` of an update that is a step, although it sets an earlier value again. After a failure, such
+    an update `may_restore`, even if it is bound to no step.
     """
 
     __slots__ = (
@@ -111,6 +112,7 @@ class LogicalCall:
         "index",
         "injection",
         "left",
+        "may_restore",
         "n",
         "operation",
         "overtaken",
@@ -141,7 +143,12 @@ class LogicalCall:
         self.phase = Phase.FORWARD
         self.requested = requested
         self.saga = 0
+        self.may_restore = False
         self.path: frozenset[str] | None = None
+
+
+def _is_restore(update: LogicalCall) -> bool:
+    return update.phase is Phase.UNDO or update.may_restore
 
 
 class LogicalCalls:
@@ -236,8 +243,9 @@ class LogicalCalls:
             logical.undoes = Binding(delivery.reverts, None)
         elif operation.undoes or operation.restores is not None or delivery.target_key is not None:
             logical.undoes = self._binding(operation, delivery, world)
-        if world.standing.had_value(operation, delivery.args) and not self.is_failing(world.log):
-            logical.path = call_path()
+        if world.standing.had_value(operation, delivery.args):
+            logical.may_restore = self.is_failing(world.log)
+            logical.path = None if logical.may_restore else call_path()
         if operation.restores and logical.undoes and logical.undoes.effect is not None:
             world.standing.note_restore(logical.undoes.effect)
         logical.phase = self._phase(operation, logical.undoes)
@@ -286,13 +294,13 @@ class LogicalCalls:
         """Return whether the same request as that of a failed update is now the undo of an earlier one."""
         if failed.path is not None:
             return failed.path != call_path()
-        if failed.phase is not Phase.UNDO or (operation.restores and not operation.field_to_restore):
+        if not _is_restore(failed) or (operation.restores and not operation.field_to_restore):
             return False  # a restore of several fields may take two calls, and start over
         # The rollback has gone on to an earlier value of the same object.
         ref = operation.ref or ""
         return any(
-            (call.operation, call.phase, call.args.get(ref))
-            == (failed.operation, Phase.UNDO, failed.args.get(ref))
+            _is_restore(call)
+            and (call.operation, call.args.get(ref)) == (failed.operation, failed.args.get(ref))
             and call.args.keys() == failed.args.keys()
             for call in self.all[failed.index + 1 :]
         )
@@ -310,7 +318,12 @@ class LogicalCalls:
             if binding.certain:
                 return binding
             later = self.all[(binding.call or 0) + 1 :]
-            return self._open_no_op(later, operation, delivery, world) or binding
+            no_op = self._open_no_op(later, operation, delivery, world)
+            if no_op is None and self._has_passed_unconfirmed(binding):
+                # The value is also that of an earlier step which changed nothing, and now it is its turn.
+                no_op = self._open_no_op(self.all, operation, delivery, world)
+                return binding if no_op is None else no_op._replace(effect=binding.effect)
+            return no_op or binding
         for target in operation.undoes:
             forward = self._by_key.get((self._saga, f"{operation.system}.{target}", delivery.target_key))
             if forward is not None:
@@ -343,6 +356,13 @@ class LogicalCalls:
     def _targets_step(self, binding: Binding | None) -> bool:
         target = None if binding is None else binding.call
         return target is not None and self.all[target].phase is Phase.FORWARD
+
+    def _has_passed_unconfirmed(self, binding: Binding) -> bool:
+        """Return whether the rollback has got beyond a step that the saga never saw succeed."""
+        if binding.call is None or self.all[binding.call].succeeded:
+            return False
+        targets = (call.undoes.call for call in self.all[binding.call :] if call.undoes is not None)
+        return any(target is not None and target < binding.call for target in targets)
 
     def _is_agent_rolling_back(self, world: World) -> bool:
         """Return whether an agent with finished steps has given up, or has begun to compensate them."""

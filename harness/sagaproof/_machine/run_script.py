@@ -31,7 +31,7 @@ from sagaproof._search.settings import DURATIONS, Settings
 from sagaproof._search.subject import Subject
 from sagaproof.errors import InternalError
 
-_PLAIN_FAILURES: Final = ("422", "503", "timeout", "lost", "commit-fails")
+_PLAIN_FAILURES: Final = ("422", "503", "timeout", "lost", "commit-fails", "cancel")
 
 
 class Place(NamedTuple):
@@ -42,7 +42,7 @@ class Place(NamedTuple):
 
     @property
     def plain_failures(self) -> list[Injection]:
-        """The ways to fail that error handlers tell apart: rejected, down, timed out and lost."""
+        """The ways to fail that error handlers tell apart: rejected, down, timed out, lost and cancelled."""
         return [
             injection
             for name in _PLAIN_FAILURES

@@ -53,20 +53,37 @@ def _by_field(history: History) -> dict[tuple[str, str], list[Call]]:
 
 def _stacked(steps: list[Call], restores: list[Call]) -> dict[int, Binding | None]:
     """Bind each restore to a step. Return nothing if one of them fits none, so that it is no rollback."""
-    bindings: dict[int, Binding | None] = dict.fromkeys(step.index for step in steps)
     replaced = _replaced_values(steps)
-    waiting = steps[::-1]
+    reverted = meant = _match(steps, restores, replaced)
+    if not reverted:
+        return {}
+    # A saga may restore a step that has failed, or only those that it saw succeed. Their values may be equal.
+    confirmed = [step for step in steps if step.ok]
+    expected, written = [replaced[step] for step in reversed(confirmed)], list(map(_value, restores))
+    is_incomplete = any(step.effects and step not in reverted for step in confirmed)
+    if written == expected:
+        meant = confirmed[::-1]  # the restore of a step that changed nothing may also revert a failed one
+    elif is_incomplete and Counter(written) == Counter(expected) and all(one.ok for one in restores):
+        reverted = meant = _match(confirmed, restores, replaced)  # all of them, in a wrong order
+    bindings: dict[int, Binding | None] = dict.fromkeys(step.index for step in steps)
+    for restore, step, undone in zip(restores, meant, reverted, strict=True):
+        effect = undone.effects[-1].id if undone.effects else None
+        bindings[restore.index] = Binding(step.index, effect, certain=False, is_rollback=True)
+    return bindings
+
+
+def _match(steps: list[Call], restores: list[Call], replaced: dict[Call, str]) -> list[Call]:
+    """Return for each restore the latest step that replaced its value, or nothing if one has no such step."""
+    matched, waiting = [], steps[::-1]
     for restore in restores:
         fitting = [step for step in waiting if replaced[step] == _value(restore)]
         if not fitting:
-            return {}
-        step = fitting[0]
-        effect = step.effects[-1].id if step.effects else None
-        bindings[restore.index] = Binding(step.index, effect, certain=False, is_rollback=True)
+            return []
+        matched.append(fitting[0])
         # The steps that it has skipped are overwritten, and so come last.
-        position = waiting.index(step)
+        position = waiting.index(fitting[0])
         waiting = [*waiting[position + 1 :], *waiting[:position]]
-    return bindings if restores else {}
+    return matched
 
 
 def _replaced_values(steps: list[Call]) -> dict[Call, str]:

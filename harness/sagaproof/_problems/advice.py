@@ -390,6 +390,20 @@ def _ignored_failure(operation: Operation, _operations: Operations, conduct: Con
             committed."""
 
 
+def _missing_escalation(_operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
+    if conduct.escalated and conduct.reported and not conduct.retried:
+        yield "After an irreversible step, retry a temporary failure of {operations} before you escalate it."
+    else:
+        yield _GENERAL[_M.MISSING_ESCALATION]
+
+
+def _false_failure(_operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
+    if conduct.retried:
+        yield _GENERAL[_M.FALSE_FAILURE]
+    else:
+        yield "The saga fails although {operations} succeeded. Report the success, or escalate with its id."
+
+
 def _redelivery(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
     if not conduct.skipped:
         yield _GENERAL[_M.REDELIVERY]
@@ -410,6 +424,8 @@ _SPECIFIC: Final[dict[str, Callable[[Operation, Operations, Conduct], Iterator[s
     _M.COMPENSATION_AFTER_PIVOT: _compensation_after_pivot,
     _M.PIVOT_BEFORE_COMMIT: _pivot_before_commit,
     _M.IGNORED_FAILURE: _ignored_failure,
+    _M.MISSING_ESCALATION: _missing_escalation,
+    _M.FALSE_FAILURE: _false_failure,
     _M.REDELIVERY: _redelivery,
     _M.ROWS_LEFT: _rows_left,
 }

@@ -34,6 +34,7 @@ class Conduct(NamedTuple):
         order: Who decides that the call comes before the failure.
         rejected: Whether the service rejected the call without a fault.
         by_lost_key: Whether a compensation named the key of its step, and the service found nothing.
+        escalated: Whether it sent an alert.
         rollback_raised: Whether its own code raised before it could call a compensation.
     """
 
@@ -48,6 +49,7 @@ class Conduct(NamedTuple):
     order: Order = Order.SAGA
     rejected: bool = False
     by_lost_key: bool = False
+    escalated: bool = False
     rollback_raised: bool = False
 
 

@@ -113,7 +113,16 @@ class _Diagnosis:
             return self._wrong_rows(call)
         if mistake is Mistake.SILENT_COMPENSATION_FAILURE and call is not None:
             return self._compensation_past_pivot() or self._failed_compensation(call)
+        if mistake is Mistake.MISSING_COMPENSATION and call is not None and not call.effects:
+            return self._damage or self._beside_rejected_call(slug)
         return self._damage or self._cause(mistake, call)
+
+    def _beside_rejected_call(self, slug: str) -> Cause:
+        """Blame the step that a check names after a rejected call, which itself needs no compensation."""
+        step = self._call_of(slug, 1)
+        if step is None:
+            return self._cause(slug, self._call_of(slug))  # nothing is left, so the check says what is wrong
+        return self._cause(Mistake.MISSING_COMPENSATION, step)
 
     def _no_rollback(self, mistake: Mistake) -> Cause | None:
         """Blame the lack of a rollback, if that explains all that a check of leftovers objects to.
@@ -290,6 +299,7 @@ class _Diagnosis:
             returned=history.ending.is_implied and history.claim is Claim.RAISED,
             crashed=history.restarted,
             order=self._order_at(forward),
+            escalated=bool(history.cases),
             rollback_raised=bool(history.rollback_error),
         )
         unless, has_amount = tuple(map(str, unless)), _has_amount(forward.first.args)
@@ -482,12 +492,18 @@ class _Diagnosis:
             ref = operation.ref or ""
             row = undo.first.args.get(ref)
             same = [c for c in calls if c.operation is operation and c.first.args.get(ref) == row]
-            is_skipped = any(target < c.index < undo.index and c.phase is Phase.FORWARD for c in same)
+            between = (c for c in same if target < c.index < undo.index and c.phase is Phase.FORWARD)
+            is_skipped = any(self._is_still_due(step, undo) for step in between)
             written = [c.first.args for c in same if target <= c.index < undo.index]
             is_written_again = any(c.index > undo.index and c.first.args in written for c in same)
             if is_skipped and is_written_again:
                 return self._cause(Mistake.WRONG_ORDER, undo)
         return None
+
+    def _is_still_due(self, step: Call, call: Call) -> bool:
+        """Return whether the saga saw a step succeed, and has not compensated it before a call."""
+        undos = self._history.undos_of.get(step.index, ())
+        return step.ok and all(undo.index > call.index for undo in undos)
 
     def _forward_after_rollback(self) -> Cause | None:
         history = self._history

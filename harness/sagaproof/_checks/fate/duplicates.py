@@ -140,13 +140,22 @@ def _beyond_fault_free(history: History, steps: list[Effect]) -> Iterator[list[E
     wanted = Counter(fault_free.meaning(effect) for effect in comparable if _counts(fault_free, effect))
     for meaning, copies in by_meaning.items():
         extras = copies[wanted[meaning] :]
-        if all(is_ordered(history, extra) for extra in extras):
+        if all(is_ordered(history, extra) for extra in extras) or _is_set_as_often(fault_free, copies):
             continue
         if wanted[meaning]:
             yield copies
         elif _deleted_on_request(fault_free, meaning) and (deleted := _deleted_on_request(history, meaning)):
             # The model deleted the copy that it knew of. The others are duplicates all the same.
             yield sorted([*copies, *deleted], key=lambda effect: effect.id)
+
+
+def _is_set_as_often(fault_free: History, copies: list[Effect]) -> bool:
+    """Return whether the fault-free run sets a value this often too, by returning to it after another."""
+    update = copies[0]
+    if not fault_free.operations[update.full].is_update:
+        return False
+    usual = sum((effect.full, effect.args) == (update.full, update.args) for effect in fault_free.effects)
+    return len(copies) <= usual
 
 
 def _deleted_on_request(history: History, meaning: Hashable) -> list[Effect]:

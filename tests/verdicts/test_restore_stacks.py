@@ -1,0 +1,81 @@
+"""A stack of restores is judged correctly whichever values recur, also if a step changes nothing."""
+
+import itertools
+import logging
+
+import pytest
+from tests.campaigns import explored, problems
+
+from sagaproof import ToolError, explore
+
+log = logging.getLogger("restores")
+log.propagate = False
+
+CREDIT = "credit"
+
+
+def problems_of(steps, *, bug="", has_keys=True):
+    """Explore a saga that sets the status of an open ticket, and restores only what it saw succeed."""
+
+    def key(name):
+        return {"key": name} if has_keys else {}
+
+    def make(direct, step, name):
+        if step == CREDIT:
+            credit = direct.billing.issue_credit(customer="cus_7", amount=100, **key(name))
+            return lambda: direct.billing.reverse_credit(credit_id=credit["id"])
+        previous = direct.crm.set_ticket_status(ticket_id="9104", status=step, **key(name))["previous"]
+        return lambda: direct.crm.set_ticket_status(ticket_id="9104", **previous, **key(f"undo-{name}"))
+
+    @explore(level="basic")
+    def test(world):
+        world.billing.add_customer("cus_7")
+        world.crm.add_ticket("9104", status="open")
+        undos = []
+        try:
+            for number, step in enumerate(steps):
+                undos.append(make(world.direct, step, f"step-{number}"))
+        except (ToolError, TimeoutError):
+            for undo in undos if bug == "order" else reversed(undos):
+                try:
+                    undo()
+                except (ToolError, TimeoutError):
+                    if bug != "swallow":
+                        log.exception("a compensation failed")
+            raise
+
+    return problems(explored(test))
+
+
+SAMPLE = (
+    "open credit solved",
+    "pending open pending",
+    "pending solved pending",
+    "pending pending open",
+    "pending pending credit open",
+    "pending open open solved",
+    "pending open pending open",
+)
+
+
+@pytest.mark.parametrize("has_keys", [True, False])
+@pytest.mark.parametrize("steps", SAMPLE)
+def test_a_correct_stack_passes(steps, has_keys):
+    assert problems_of(steps.split(), has_keys=has_keys) == set()
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("has_keys", [True, False])
+def test_every_correct_stack_of_four_steps_passes(has_keys):
+    for rest in itertools.product(["open", "pending", "solved", CREDIT], repeat=3):
+        steps = ("pending", *rest)
+        if steps.count(CREDIT) < 2:  # without keys, two equal credits are a duplicate
+            assert (steps, problems_of(steps, has_keys=has_keys)) == (steps, set())
+
+
+@pytest.mark.parametrize("steps", ["pending open solved", "pending pending solved", "pending solved open"])
+@pytest.mark.parametrize(
+    ("bug", "expected"), [("order", "wrong-compensation-order"), ("swallow", "silent-compensation-failure")]
+)
+def test_a_bug_in_such_a_stack_is_the_only_problem(steps, bug, expected):
+    assert problems_of(steps.split(), bug=bug) == {expected}
