@@ -181,7 +181,7 @@ def escalating(*, compensates, **options):
     ("compensates", "expected"),
     [
         (False, ("missing-compensation", "billing.issue_credit")),
-        (True, ("rejected-pivot-unwinds", "mail.send")),
+        (True, ("needless-escalation", "mail.send")),
     ],
 )
 def test_a_rejected_pivot_is_never_the_step_to_compensate(compensates, expected):
@@ -194,7 +194,7 @@ def test_a_rejected_pivot_is_never_the_step_to_compensate(compensates, expected)
 def test_its_former_id_still_accepts_a_needless_escalation():
     test = escalating(compensates=True, accept={"missing-compensation": "known"})
     [problem] = mark_accepted(build_scenario(Outcome(explored(test, "mail.send.1=422")))).problems
-    assert (problem.id, bool(problem.known)) == ("rejected-pivot-unwinds", True)
+    assert (problem.id, bool(problem.known)) == ("needless-escalation", True)
 
 
 def test_a_step_that_is_escalated_without_a_retry_is_advised_to_retry():

@@ -48,6 +48,7 @@ class Mistake(StrEnum):
     REUSED_KEY = "reused-key"
     ORIGINAL_ERROR_LOST = "original-error-lost"
     WEAK_COMPENSATION_RETRY = "weak-compensation-retry"
+    NEEDLESS_ESCALATION = "needless-escalation"
     NEEDLESS_COMPENSATION = "needless-compensation"
     RETRY_COUNT = "retry-count"
     BLIND_RETRY = "blind-retry"
@@ -132,6 +133,7 @@ _ENTRIES: Final[dict[str, _Entry]] = {
         (_M.REUSED_KEY, _REPORT, "the idempotency key of {} is used for two different requests"),
         (_M.ORIGINAL_ERROR_LOST, _CONDUCT, "the error from {} is lost during compensation"),
         (_M.WEAK_COMPENSATION_RETRY, _CONDUCT, "the compensation of {} gets fewer attempts than the step"),
+        (_M.NEEDLESS_ESCALATION, _CONDUCT, "the saga escalates the rejection of {} although nothing is left"),
         (_M.NEEDLESS_COMPENSATION, _CONDUCT, "the saga keeps compensating {}, which never took effect"),
         (_M.RETRY_COUNT, _CONDUCT, "{} gets the wrong number of attempts"),
         (_M.BLIND_RETRY, _CONDUCT, "{} is retried when that cannot help"),
@@ -151,7 +153,7 @@ _OF_THE_ROLLBACK: Final = frozenset(
 
 _IDS_IN_0_2_0: Final[dict[str, tuple[str, ...]]] = {
     _M.INEFFECTIVE_COMPENSATION: (_M.MISSING_COMPENSATION, _M.INCOMPLETE_COMPENSATION),
-    "rejected-pivot-unwinds": (_M.MISSING_COMPENSATION,),
+    _M.NEEDLESS_ESCALATION: (_M.MISSING_COMPENSATION,),
 }
 _FORMER_IDS: Final[dict[str, tuple[str, ...]]] = {
     _M.NO_ROLLBACK: (_M.MISSING_COMPENSATION, _M.MISSING_ESCALATION, _M.ROWS_LEFT),

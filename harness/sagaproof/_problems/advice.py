@@ -146,6 +146,9 @@ _GENERAL: Final[dict[str, str]] = {
         original error in any escalation.""",
     _M.WEAK_COMPENSATION_RETRY: """
         Give {operations} at least as many attempts as the forward call.""",
+    _M.NEEDLESS_ESCALATION: """
+        A rejection of {operations} has no effect. If the compensations succeed, report the rollback and send
+        no alert.""",
     _M.NEEDLESS_COMPENSATION: """
         Treat 'not found' from {operations} as success.""",
     _M.RETRY_COUNT: """

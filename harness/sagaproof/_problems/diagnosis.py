@@ -121,7 +121,7 @@ class _Diagnosis:
         """Blame the step that a check names after a rejected call, which itself needs no compensation."""
         step = self._call_of(slug, 1)
         if step is None:
-            return self._cause(slug, self._call_of(slug))  # nothing is left, so the check says what is wrong
+            return self._cause(Mistake.NEEDLESS_ESCALATION, self._call_of(slug))
         return self._cause(Mistake.MISSING_COMPENSATION, step)
 
     def _no_rollback(self, mistake: Mistake) -> Cause | None:
