@@ -113,16 +113,15 @@ class _Diagnosis:
             return self._wrong_rows(call)
         if mistake is Mistake.SILENT_COMPENSATION_FAILURE and call is not None:
             return self._compensation_past_pivot() or self._failed_compensation(call)
-        if mistake is Mistake.MISSING_COMPENSATION and call is not None and not call.effects:
-            return self._damage or self._beside_rejected_call(slug)
-        return self._damage or self._cause(mistake, call)
+        return self._damage or self._declared_cause(slug, mistake, call)
 
-    def _beside_rejected_call(self, slug: str) -> Cause:
-        """Blame the step that a check names after a rejected call, which itself needs no compensation."""
+    def _declared_cause(self, slug: str, mistake: Mistake, call: Call | None) -> Cause:
+        """Return the mistake that a check declares, at the first of its calls that can be to blame."""
+        if mistake is not Mistake.MISSING_COMPENSATION or call is None or call.effects:
+            return self._cause(mistake, call)
+        # A rejected call needs no compensation. The check names the steps that stay after it.
         step = self._call_of(slug, 1)
-        if step is None:
-            return self._cause(Mistake.NEEDLESS_ESCALATION, self._call_of(slug))
-        return self._cause(Mistake.MISSING_COMPENSATION, step)
+        return self._cause(Mistake.NEEDLESS_ESCALATION, call) if step is None else self._cause(mistake, step)
 
     def _no_rollback(self, mistake: Mistake) -> Cause | None:
         """Blame the lack of a rollback, if that explains all that a check of leftovers objects to.
