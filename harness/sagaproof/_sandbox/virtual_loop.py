@@ -10,6 +10,7 @@ from concurrent import futures
 from concurrent.futures.thread import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
+from types import CoroutineType
 from typing import Any, Final, NamedTuple, TypeVar, TypeVarTuple
 
 from sagaproof._sandbox.active_run import MONOTONIC_START, SECONDS_MAX, OnSleep
@@ -292,9 +293,10 @@ def _shut_down(loop: VirtualLoop, clock: Clock, report: LoopReport, *, stopped: 
     except SagaStopped:
         stuck = {task for task in tasks if not task.done()}
         report.stuck.extend(_described(stuck - {loop.main}))
+        _close_unfinished(loop)  # not after this block: as soon as a stop is swallowed, it may come again
         if not stopped:  # otherwise the caller raises the first stop, which has the cause
             raise
-    finally:
+    else:
         _close_unfinished(loop)
 
 
@@ -306,19 +308,33 @@ async def _wait_for_all(tasks: set[asyncio.Task[Any]]) -> None:
 def _close_unfinished(loop: VirtualLoop) -> None:
     """Close the tasks that a loop will not run any more, and those that their clean-up starts."""
     closed: set[asyncio.Task[Any]] = set()
+    awaited: list[Any] = []
     set_running_loop(loop)  # without one, `create_task` raises and its coroutine is never awaited
     try:
         while tasks := asyncio.all_tasks(loop) - closed:
             closed |= tasks
             for task in tasks:
-                _close(task)
+                awaited += _awaited_by(task)
+                _close(task.get_coro())
     finally:
         set_running_loop(None)
+    # One that swallows `GeneratorExit` has awaited again, and outlives its caller. Without a loop it cannot.
+    for coroutine in awaited:
+        _close(coroutine)
 
 
-def _close(task: asyncio.Task[Any]) -> None:
-    """Close a task's coroutine now, under the watchdog, and not during garbage collection."""
-    coroutine: Any = task.get_coro()  # None only for an eager task that is done
+def _awaited_by(task: asyncio.Task[Any]) -> list[Any]:
+    """Return the coroutine of a task, and those that it is suspended in."""
+    chain = []
+    coroutine: Any = task.get_coro()
+    while isinstance(coroutine, CoroutineType):
+        chain.append(coroutine)
+        coroutine = coroutine.cr_await
+    return chain
+
+
+def _close(coroutine: Any) -> None:
+    """Close a coroutine now, under the watchdog, and not during garbage collection."""
     for _ in range(_CLOSE_TIMES):
         with suppress(Exception, SagaStopped):  # the saga may raise anything here
             coroutine.close()

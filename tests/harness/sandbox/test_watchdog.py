@@ -327,10 +327,12 @@ def test_a_task_that_swallows_every_stop_and_every_cancellation_is_ended(watchdo
             except BaseException:  # noqa: BLE001
                 continue
 
+    coroutine = main()
     try:
-        guarded(lambda: run_async(main, Clock(), lambda _: None), watchdog)
+        guarded(lambda: run_async(coroutine, Clock(), lambda _: None), watchdog)
     finally:
         let_go.set()
+    assert coroutine.cr_frame is None  # otherwise it would spin in a later garbage collection
 
 
 def test_a_callback_that_hangs_is_stopped(watchdog: Watchdog) -> None:
