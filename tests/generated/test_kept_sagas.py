@@ -24,6 +24,9 @@ KEPT = {
     "a_step_that_sets_the_first_value_again_is_no_swallowed_undo": saga(
         "assign_ticket=cy assign_ticket=ada", "missing-one", ending="return-flag", driver="function-named"
     ),
+    "a_value_that_is_set_again_may_stay_while_the_pivot_is_in_doubt": saga(
+        "assign_ticket=cy assign_ticket=ada assign_ticket=cy add_public_reply=Sorry"
+    ),
     "an_agent_raises_after_the_rollback_that_its_model_asked_for": saga(
         "post_transfer=500 create_draft=Sorry", ending="raise-new", driver="agent-tells"
     ),

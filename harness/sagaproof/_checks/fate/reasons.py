@@ -100,7 +100,7 @@ def _own_compensation(history: History, effect: Effect) -> Why | None:  # noqa: 
         if _is_late_part(history, effect):
             return Why(Reason.UNDO_FAILED, call, call.arrivals[0].told_position)
         return Why(Reason.UNDO_INCOMPLETE, call, call.started)  # the side effect of a compensation
-    undos = undos_for(history, effect)
+    undos = [undo for undo in undos_for(history, effect) if not _is_reverted_step(history, undo)]
     if not undos:
         stray = misdirected_undo(history, effect)
         return None if stray is None else Why(Reason.UNDO_INEFFECTIVE, stray, stray.started)
@@ -120,6 +120,14 @@ def _own_compensation(history: History, effect: Effect) -> Why | None:  # noqa: 
     if history.applied_at[effect.id] > undo.started:
         return _unknown_outcome(call)._replace(reason=Reason.ARRIVED_LATE)
     return Why(Reason.UNDO_INCOMPLETE, undo, undo.started)
+
+
+def _is_reverted_step(history: History, undo: Call) -> bool:
+    """Return whether an update set a value back as a step of the saga, and a later one set it again."""
+    is_step = undo.operation.is_update and undo.operation.full in history.routine
+    if not is_step or not undo.effects or any(not call.ok for call in history.calls[: undo.index]):
+        return False
+    return all(map(history.is_undone, undo.effects))
 
 
 def _own_call(history: History, effect: Effect) -> Why | None:
