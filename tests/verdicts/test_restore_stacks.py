@@ -73,7 +73,9 @@ def test_every_correct_stack_of_four_steps_passes(has_keys):
             assert (steps, problems_of(steps, has_keys=has_keys)) == (steps, set())
 
 
-@pytest.mark.parametrize("steps", ["pending open solved", "pending pending solved", "pending solved open"])
+@pytest.mark.parametrize(
+    "steps", ["pending open solved", "pending pending solved", "pending solved open", "credit open pending"]
+)
 @pytest.mark.parametrize(
     ("bug", "expected"), [("order", "wrong-compensation-order"), ("swallow", "silent-compensation-failure")]
 )

@@ -319,11 +319,9 @@ class LogicalCalls:
                 return binding
             later = self.all[(binding.call or 0) + 1 :]
             no_op = self._open_no_op(later, operation, delivery, world)
-            if no_op is None and self._has_passed_unconfirmed(binding):
-                # The value is also that of an earlier step which changed nothing, and now it is its turn.
-                no_op = self._open_no_op(self.all, operation, delivery, world)
-                return binding if no_op is None else no_op._replace(effect=binding.effect)
-            return no_op or binding
+            # The value may also be that of an earlier step which changed nothing, and whose turn it is now.
+            due = self._open_no_op(self._due_beyond_unconfirmed(binding), operation, delivery, world)
+            return no_op or (binding if due is None else due._replace(effect=binding.effect))
         for target in operation.undoes:
             forward = self._by_key.get((self._saga, f"{operation.system}.{target}", delivery.target_key))
             if forward is not None:
@@ -357,12 +355,13 @@ class LogicalCalls:
         target = None if binding is None else binding.call
         return target is not None and self.all[target].phase is Phase.FORWARD
 
-    def _has_passed_unconfirmed(self, binding: Binding) -> bool:
-        """Return whether the rollback has got beyond a step that the saga never saw succeed."""
+    def _due_beyond_unconfirmed(self, binding: Binding) -> list[LogicalCall]:
+        """If a rollback has passed a step that the saga never saw succeed, return the calls ahead of it."""
         if binding.call is None or self.all[binding.call].succeeded:
-            return False
+            return []
         targets = (call.undoes.call for call in self.all[binding.call :] if call.undoes is not None)
-        return any(target is not None and target < binding.call for target in targets)
+        passed = [target for target in targets if target is not None and target < binding.call]
+        return self.all[: min(passed, default=0)]
 
     def _is_agent_rolling_back(self, world: World) -> bool:
         """Return whether an agent with finished steps has given up, or has begun to compensate them."""
