@@ -1,6 +1,7 @@
 """The rollback of an agent is judged by what happened, and a machine tests it without relying on chance."""
 
 import json
+from contextlib import suppress
 
 import httpx
 import hypothesis
@@ -193,3 +194,31 @@ def test_a_loop_that_ignores_a_failure_and_tells_the_model_nothing_does_not_pass
     script = Script("one", (ToolCall("credit", {}),), is_cut=False)
     campaign = replayed(script, "billing.issue_credit.1=422", agents.model_api(loop))
     assert "completed-is-complete" in dict(found(campaign))
+
+
+@pytest.mark.parametrize(("in_step", "in_rollback", "is_blind"), [(1, 1, False), (2, 0, True), (0, 2, True)])
+def test_a_rollback_may_repeat_a_request_that_was_rejected_in_a_step(in_step, in_rollback, is_blind):
+    class Inquiring(Support):
+        def look_up(self, times):
+            for _ in range(times):
+                with suppress(ToolError):
+                    self.direct.billing.lookup(operation="issue_credit", key="c1")
+                    return
+
+        def credit(self, key):
+            try:
+                return super().credit(key)
+            finally:
+                self.look_up(in_step)
+
+        def give_up(self):
+            self.look_up(in_rollback)
+            return super().give_up()
+
+    def test(world):
+        set_up(world)
+
+    script = Script("s", (ToolCall("credit", {}, "c1"),))
+    plan = "billing.issue_credit.1=timeout,billing.lookup.1=422"
+    campaign = explored(explore(agent=Inquiring, scripts=[script])(test), plan)
+    assert ("blind-retry" in problems(campaign)) is is_blind

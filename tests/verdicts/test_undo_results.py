@@ -409,6 +409,28 @@ def test_a_framework_that_logs_an_exception_reports_only_that_one(swallowed, exp
     assert problems(explored(explore(saga=job, systems=systems)(test))) == expected
 
 
+@pytest.mark.parametrize(("level", "logs"), [("strict", True), ("basic", False)])
+def test_the_fix_of_a_failed_compensation_says_if_the_level_ignores_the_log(level, logs):
+    @explore(level=level)
+    def test(world):
+        world.billing.add_customer("cus_7")
+        world.crm.add_ticket("9104")
+        credit = world.direct.billing.issue_credit(customer="cus_7", amount=100)
+        try:
+            world.direct.crm.set_ticket_status(ticket_id="9104", status="solved")
+        except ToolError:
+            try:
+                world.direct.billing.reverse_credit(credit_id=credit["id"])
+            except ToolError:
+                if logs:
+                    log.exception("could not reverse %s", credit["id"])
+            raise
+
+    campaign = explored(test, "billing.reverse_credit.1=503,crm.set_ticket_status.1=503")
+    assert problems(campaign) == {"silent-compensation-failure"}
+    assert ("a log record is not enough" in fixes_of(campaign)[0]) is logs
+
+
 # Writes after the end
 
 

@@ -232,6 +232,9 @@ def advice_for(
     if engine == "temporal":
         text = temporal_advice(cause, operation) or text
     report = "" if cause.conduct.reported else _how_to_report(operations, level)
+    if report and level == "strict" and cause.mistake == _M.SILENT_COMPENSATION_FAILURE:
+        # This level does not read the log, so the saga may well have logged the error.
+        report = f"At level strict, a log record is not enough. {report}"
     text = " ".join(text.replace("{report}", report).split())
     if is_machine:
         text = _IN_EXPLORE.sub(r'"\1": \2\3 in the options of the machine', text)
