@@ -19,6 +19,7 @@ from sagaproof._api.machine_results import RESULTS
 from sagaproof._machine.run_script import Found, Kind
 from sagaproof._model.plan import Plan
 from sagaproof.errors import UsageError
+from sagaproof.machine import OtherWrite
 
 pytestmark = pytest.mark.integration
 
@@ -76,6 +77,7 @@ CREDIT = ToolCall("issue_credit", {"customer": "cus_7", "amount": 100}, "c3")
 READ = ToolCall("read_order", {"order": "4921"}, "c4")
 PENDING = ToolCall("set_status", {"ticket": "9104", "status": "pending"}, "c5")
 REOPEN = ToolCall("set_status", {"ticket": "9104", "status": "open"}, "c6")
+SOMEONE_SETS_PENDING = OtherWrite("crm.set_ticket_status", {"ticket_id": "9104", "status": "pending"})
 BOUNCE = ToolCall("reply", {"to": "nobody", "text": "Done."}, "c2")
 CORRECT_RUNS = {
     "a read fails next to a call that succeeds": (Script("s", ((MISSING, REPLY),)), ""),
@@ -98,6 +100,10 @@ CORRECT_RUNS = {
     "an undo arrives again when its write's value is back": (
         Script("s", (PENDING, REOPEN, MISSING)),
         "crm.undo_set_ticket_status.1=accepted-end",
+    ),
+    "another writer has set a value back before its undo, and the step is repeated after a restart": (
+        Script("s", (PENDING, REOPEN, SOMEONE_SETS_PENDING), give_up_after=3),
+        "journal.append.7=crash-after",
     ),
     "the desk rejects the case after a restart": (
         Script("s", (REPLY, BOUNCE)),

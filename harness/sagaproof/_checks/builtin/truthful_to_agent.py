@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from sagaproof._checks.analysis.agent_steps import Step, StepRequest, steps_of
+from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.analysis.crash import has_died
 from sagaproof._checks.analysis.human_decisions import does
 from sagaproof._checks.analysis.responses import response_text
@@ -123,7 +124,7 @@ def _judge(history: History, step: Step, request: StepRequest, calls: list[Call]
         effects = [e for n, e in enumerate(effects) if _repeats(history, e, effects[:n])]
     for effect in effects:
         if history.applied_at[effect.id] < request.until:
-            if not history.is_undone_before(effect, request.until):
+            if not _is_compensated(history, effect, request.until):
                 return _done_after_all(history, step, effect, "had been applied")
         elif _lands_later(history, effect, step, request):
             return _done_after_all(history, step, effect, "was applied later")
@@ -173,6 +174,14 @@ def _effects(history: History, step: Step, calls: list[Call]) -> Iterator[Effect
         if call.index in step.shared or call.operation.cls < EffectClass.REVERSIBLE:
             continue
         yield from (e for e in call.effects if not e.environment and not history.is_hollow(e))
+
+
+def _is_compensated(history: History, effect: Effect, at: int) -> bool:
+    """Whether a compensation had removed an effect, or had found that another writer had done so."""
+    if history.undone_by.get(effect.id):
+        return history.is_undone_before(effect, at)
+    is_acknowledged = any(0 <= undo.answered < at for undo in undos_for(history, effect))
+    return is_acknowledged and effect not in history.residue
 
 
 def _is_second_delivery(history: History, step: Step, request: StepRequest) -> bool:
