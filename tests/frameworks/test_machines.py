@@ -18,6 +18,7 @@ from sagaproof import Script, ToolCall, agents
 from sagaproof._api.machine_results import RESULTS
 from sagaproof._machine.run_script import Found, Kind
 from sagaproof._model.plan import Plan
+from sagaproof._model.script import IfFailed
 from sagaproof.errors import UsageError
 from sagaproof.machine import OtherWrite
 
@@ -104,6 +105,10 @@ CORRECT_RUNS = {
     "another writer has set a value back before its undo, and the step is repeated after a restart": (
         Script("s", (PENDING, REOPEN, SOMEONE_SETS_PENDING), give_up_after=3),
         "journal.append.7=crash-after",
+    ),
+    "the agent finishes after an unknown result, and the call turns out not to be applied": (
+        Script("s", (REPLY._replace(if_failed=IfFailed.GO_ON),)),
+        "mail.lookup.1=422,mail.send.1=503/all",
     ),
     "the desk rejects the case after a restart": (
         Script("s", (REPLY, BOUNCE)),

@@ -9,6 +9,7 @@ import pytest
 from tests.campaigns import explored, found, problems
 
 from sagaproof import AgentMachine, Script, ToolCall, ToolError, agents, explore
+from sagaproof._model.script import IfFailed
 
 
 def set_up(world):
@@ -196,8 +197,9 @@ def test_a_loop_that_ignores_a_failure_and_tells_the_model_nothing_does_not_pass
     assert "completed-is-complete" in dict(found(campaign))
 
 
-@pytest.mark.parametrize(("in_step", "in_rollback", "is_blind"), [(1, 1, False), (2, 0, True), (0, 2, True)])
-def test_a_rollback_may_repeat_a_request_that_was_rejected_in_a_step(in_step, in_rollback, is_blind):
+@pytest.mark.parametrize("if_failed", [IfFailed.GIVE_UP, IfFailed.GO_ON])
+@pytest.mark.parametrize(("in_step", "at_end", "is_blind"), [(1, 1, False), (2, 0, True), (0, 2, True)])
+def test_the_ending_may_repeat_a_request_that_was_rejected_in_a_step(if_failed, in_step, at_end, is_blind):
     class Inquiring(Support):
         def look_up(self, times):
             for _ in range(times):
@@ -212,13 +214,13 @@ def test_a_rollback_may_repeat_a_request_that_was_rejected_in_a_step(in_step, in
                 self.look_up(in_step)
 
         def give_up(self):
-            self.look_up(in_rollback)
+            self.look_up(at_end)
             return super().give_up()
 
     def test(world):
         set_up(world)
 
-    script = Script("s", (ToolCall("credit", {}, "c1"),))
+    script = Script("s", (ToolCall("credit", {}, "c1", if_failed),))
     plan = "billing.issue_credit.1=timeout,billing.lookup.1=422"
     campaign = explored(explore(agent=Inquiring, scripts=[script])(test), plan)
     assert ("blind-retry" in problems(campaign)) is is_blind

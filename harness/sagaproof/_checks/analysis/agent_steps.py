@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from sagaproof._checks.analysis.crash import has_died
-from sagaproof._model.event import Died, Restarted, ToolRequested, ToolReturned
+from sagaproof._model.event import Died, GaveUp, Restarted, ToolRequested, ToolReturned
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.mentions import mentions, mentions_call_id
 from sagaproof._model.point import Phase
@@ -50,13 +50,14 @@ def _steps(history: History) -> Iterator[tuple[int, int, bool]]:
 
 
 def steps_without_result(history: History) -> list[Step]:
-    """Return the steps that were interrupted by a crash and never got a result.
+    """Return the steps whose result the agent never learnt, so that it may take their work for done.
 
-    For an agent that made different calls after the restart, "unknown" counts as no result.
+    A crash leaves a step without a result. So does "unknown", if the agent finishes without giving up or
+    makes different calls after a restart.
     """
-    if not history.restarted:
-        return []
-    nothing = {"", "unknown"} if history.decided_otherwise else {""}
+    nothing = {""} if history.restarted else set()
+    if GaveUp not in history.kinds or (history.restarted and history.decided_otherwise):
+        nothing.add("unknown")
     return [
         step for step in steps_of(history) if all(request.outcome in nothing for request in step.requests)
     ]

@@ -11,7 +11,14 @@ from sagaproof._checks.analysis.wording import call_at, call_text, times_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.certainty import is_definite
-from sagaproof._model.event import GaveUp, HandlerReturned, Notified, Responded, StoreWrite, ToolRequested
+from sagaproof._model.event import (
+    HandlerReturned,
+    Notified,
+    Responded,
+    StoreWrite,
+    ToolRequested,
+    ToolReturned,
+)
 from sagaproof._model.fault import Observed
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
@@ -113,14 +120,14 @@ def _again_refused(history: History, call: Call) -> Verdict | None:
 
 
 def _is_new_intent(history: History, before: Arrival, after: Arrival) -> bool:
-    """Whether a restart, a new key, a decision of the agent, an event or a write is between two attempts."""
+    """Whether a restart, a new key, a step's start or end, an event or a write is between two attempts."""
     one, other = before.called, after.called
     if (one.point.restart, one.key, one.activity) != (other.point.restart, other.key, other.activity):
         return True
     if after.position < before.told_position:
         return True  # concurrent: sent before the rejection arrived
     between = history.events[before.told_position : after.position]
-    causes = ToolRequested | GaveUp | StoreWrite | Notified | HandlerReturned
+    causes = ToolRequested | ToolReturned | StoreWrite | Notified | HandlerReturned
     if any(isinstance(event, causes) for event in between):
         return True
     return any(before.told_position < at < after.position for at in history.applied_at)
