@@ -125,6 +125,16 @@ def test_no_check_is_violated_behind_the_adapter_if(framework, name):
         assert trials.of(script, Plan.parse(plan)).violated == {}
 
 
+@pytest.mark.parametrize("call_id", [PENDING.call_id, "new"])
+def test_a_step_that_is_resumed_after_another_has_no_order(call_id):
+    calls = (PENDING._replace(if_failed=IfFailed.GO_ON), CREDIT, PENDING._replace(call_id=call_id))
+    agent = behind_adapter("mcp")
+    with machine_of(agent, recover=agent)._trials() as trials:
+        trial = trials.of(Script("s", calls, give_up_after=3), Plan.parse("journal.append.2=kept-but-error"))
+    assert trial.violated == {}
+    assert len(trial.history.undo_calls) == 2
+
+
 @pytest.mark.parametrize(
     ("body", "named"),
     [

@@ -224,3 +224,31 @@ def test_the_ending_may_repeat_a_request_that_was_rejected_in_a_step(if_failed, 
     plan = "billing.issue_credit.1=timeout,billing.lookup.1=422"
     campaign = explored(explore(agent=Inquiring, scripts=[script])(test), plan)
     assert ("blind-retry" in problems(campaign)) is is_blind
+
+
+@pytest.mark.parametrize(
+    ("between", "is_harmless"), [(("credit", {}), True), (("status", {"to": "open"}), False)]
+)
+def test_a_resumed_step_is_judged_by_the_state_that_its_rollback_leaves(between, is_harmless):
+    class Resuming(Support):
+        """Reserves a place in the stack for each call id. Its first call fails before it sends anything."""
+
+        def __init__(self, world):
+            super().__init__(world)
+            self.undos = {}
+
+        def call(self, tool, args, call_id):
+            if not self.undos:
+                self.undos[call_id] = None
+                raise OSError("the journal did not respond")
+            result = super().call(tool, args, call_id)
+            self.undos[call_id] = self.stack.pop()
+            return result
+
+        def give_up(self):
+            self.stack = list(filter(None, self.undos.values()))
+            return super().give_up()
+
+    solve = ToolCall("status", {"to": "solved"}, "c1", IfFailed.GO_ON)
+    script = Script("s", (solve, ToolCall(*between, "c2"), solve), give_up_after=3)
+    assert (problems(replayed(script, "", Resuming)) == set()) is is_harmless

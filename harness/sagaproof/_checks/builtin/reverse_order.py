@@ -20,9 +20,9 @@ class ReverseOrder(Builtin):
 
     If one call received its response before another started, and both were applied, the later call's
     compensation starts first. The earlier call is not compensated while the later one's compensation is still
-    retrying concurrently. Overlapping calls have no order. Neither do calls from one turn of an agent, or a
-    call that was compensated before the other started. Reached by one ordered pair whose compensations were
-    both called.
+    retrying concurrently. Overlapping calls have no order. Neither do calls from one turn of an agent, a
+    call that was compensated before the other started, or an interrupted step that is resumed after the
+    other. Reached by one ordered pair whose compensations were both called.
 
     `independent` holds pairs of glob patterns for full operation names. Two calls that match a pair, in
     either order, may be compensated in any order.
@@ -55,6 +55,8 @@ class ReverseOrder(Builtin):
             is_invoked_first = earlier.undo.started < later.undo.started
             if is_invoked_first or _overtakes(history, earlier, later):
                 if _are_of_one_turn(history, earlier.call, later.call):
+                    continue
+                if _is_resumed_after(history, earlier.call, later.call):
                     continue
                 return _out_of_order(earlier, later, is_invoked_first=is_invoked_first)
             reached = True
@@ -112,6 +114,24 @@ def _are_of_one_turn(history: History, one: Call, other: Call) -> bool:
     return not is_of_one_step and any(
         began < one.started < ended and began < other.started < ended for began, ended in _turns(history)
     )
+
+
+def _is_resumed_after(history: History, earlier: Call, later: Call) -> bool:
+    """Whether the step of the later call was begun before the earlier call, and interrupted before it sent.
+
+    A saga that finds only the intent in its journal cannot tell whether that attempt was applied, or the
+    one that it makes now. So the step overlaps with all that lies between, as if it had been sent both times.
+    """
+    steps = steps_of(history)
+    resumed = [(step.tool, step.args) for step in steps if later in step.calls and earlier not in step.calls]
+    for step in steps:
+        if (step.tool, step.args) not in resumed:
+            continue
+        for request in step.requests:
+            has_sent = any(call.started < request.until for call in step.calls)
+            if request.outcome in {"", "unknown"} and not has_sent and request.until < earlier.started:
+                return True
+    return False
 
 
 def _turns(history: History) -> Iterator[tuple[int, int]]:
