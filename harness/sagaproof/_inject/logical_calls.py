@@ -319,9 +319,11 @@ class LogicalCalls:
                 return binding
             later = self.all[(binding.call or 0) + 1 :]
             no_op = self._open_no_op(later, operation, delivery, world)
+            if no_op is not None:
+                return no_op
             # The value may also be that of an earlier step which changed nothing, and whose turn it is now.
             due = self._open_no_op(self._due_beyond_unconfirmed(binding), operation, delivery, world)
-            return no_op or (binding if due is None else due._replace(effect=binding.effect))
+            return binding if due is None else due._replace(effect=binding.effect)
         for target in operation.undoes:
             forward = self._by_key.get((self._saga, f"{operation.system}.{target}", delivery.target_key))
             if forward is not None:
