@@ -50,7 +50,7 @@ def _steps(history: History) -> Iterator[tuple[int, int, bool]]:
 
 
 def steps_without_result(history: History) -> list[Step]:
-    """Return the steps whose result the agent never learnt, so that it may take their work for done.
+    """Return the steps whose result the agent never received, so that it may take their work for done.
 
     A crash leaves a step without a result. So does "unknown", if the agent finishes without giving up or
     makes different calls after a restart.
