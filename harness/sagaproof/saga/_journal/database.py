@@ -261,7 +261,10 @@ def _create(path: Path) -> None:
 
 
 def _sync_directory(folder: Path) -> None:
-    handle = os.open(folder, os.O_RDONLY)
+    try:
+        handle = os.open(folder, os.O_RDONLY)
+    except PermissionError:
+        return  # Windows refuses to open any directory, so there is no handle to sync
     try:
         os.fsync(handle)
     finally:
