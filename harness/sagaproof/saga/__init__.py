@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from sagaproof.saga._engine.ending import Ending, Status
     from sagaproof.saga._engine.pivot import PivotView
     from sagaproof.saga._journal.leases import Lease, LeasedJournal, ParkedSaga
+    from sagaproof.saga._journal.spent_keys import spent_keys_of
     from sagaproof.saga._journal.sqlite import SqliteJournal
     from sagaproof.saga._journal.state import Decided
     from sagaproof.saga._tools.classify import Verdict
@@ -43,6 +44,7 @@ _DEFERRED: Final = {
     "_engine.ending": ("Ending", "Status"),
     "_engine.pivot": ("PivotView",),
     "_journal.leases": ("Lease", "LeasedJournal", "ParkedSaga"),
+    "_journal.spent_keys": ("spent_keys_of",),
     "_journal.sqlite": ("SqliteJournal",),
     "_journal.state": ("Decided",),
     "_tools.classify": ("Verdict",),
@@ -100,6 +102,7 @@ __all__ = [
     "Unseen",
     "Verdict",
     "advice",
+    "spent_keys_of",
     "tool",
 ]
 

@@ -180,7 +180,8 @@ class Journal(Protocol):
     """An append-only list of records for each saga. Implementations must be thread-safe.
 
     Implement `LeasedJournal` as well if several runners share the journal. `AsyncRuntime` calls a journal in
-    a worker thread, unless it has the attribute `blocking = False`.
+    a worker thread, unless it has the attribute `blocking = False`. A journal that deletes sagas also needs
+    the method `spent_keys`; see `spent_keys_of`.
     """
 
     def append(self, saga: str, number: int, record: Record) -> None:

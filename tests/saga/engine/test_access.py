@@ -98,7 +98,7 @@ async def test_a_cancellation_at_each_use_leaves_all_or_nothing(make_world, repe
 
 
 @pytest.mark.asyncio
-@pytest.mark.parametrize(("use", "sent"), [(1, 0), (2, 1)], ids=["intent", "outcome"])
+@pytest.mark.parametrize(("use", "sent"), [(1, 0), (2, 0), (3, 1)], ids=["keys", "intent", "outcome"])
 async def test_a_timeout_during_a_write_is_a_timeout_and_the_repeat_charges_once(world, use, sent):
     journal = Watched()
     saga = await runtime_of(world, journal).resume("order")
@@ -116,7 +116,7 @@ async def test_a_timeout_during_a_write_is_a_timeout_and_the_repeat_charges_once
 async def test_giving_up_while_an_intent_is_written_undoes_that_call(world):
     journal, endings = Watched(), []
     saga = await runtime_of(world, journal).resume("order")
-    journal.at_use(1, lambda: endings.append(asyncio.create_task(saga.give_up())))
+    journal.at_use(2, lambda: endings.append(asyncio.create_task(saga.give_up())))
     assert (await saga.call("charge", {"what": "a"})).ok
     assert (await endings[0]).status == "compensated"
     assert [effect.undone for effect in world.effects] == [1]

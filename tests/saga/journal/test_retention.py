@@ -57,7 +57,7 @@ def test_only_old_sagas_that_need_nothing_are_deleted(journal, runtime, monkeypa
         assert {saga for (saga,) in journal._connection.execute(query)} == kept
 
 
-def test_a_late_delivery_of_a_deleted_saga_runs_again_with_the_same_keys(journal, runtime, world):
+def test_a_late_delivery_of_a_completed_saga_runs_again_with_the_same_keys(journal, runtime, world):
     for _ in range(2):
         with runtime.resume("order") as saga:
             assert saga.call("mail", {"what": "receipt"}).ok

@@ -12,7 +12,7 @@ from sagaproof.saga._engine.approval import approval_fields, require_approval
 from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import Core, describe_error, json_copy
 from sagaproof.saga._engine.pivot import Objection, pivot_refusal, unsettled_reason
-from sagaproof.saga._journal.keys import UNDO_SUFFIX, id_problem, key_of, key_of_read
+from sagaproof.saga._journal.keys import UNDO_SUFFIX, id_problem, key_of_read, keys_of_write
 from sagaproof.saga._journal.state import StepState, UndoState
 from sagaproof.saga._tools.result import Outcome, Result, refused
 from sagaproof.saga._tools.schema import BadArguments
@@ -172,6 +172,8 @@ async def _admit_write(
     # Repeats come before the rules: a refusal says "not applied", which may be false for the earlier call.
     if repeated := await match_arguments(core, call_id, tool, args, admitted.kwargs):
         return repeated
+    if refusal := await _refuse_if_in_doubt(core, tool):
+        return refusal
     if refusal := await _refuse_by_rules(core, tool, args, call_id):
         return refusal
     if tool.cls is EffectClass.IRREVERSIBLE:
@@ -197,6 +199,22 @@ def _refuse_if_over(core: Core) -> Result | None:
         return None
     how = f"has ended ({core.state.status})" if core.state.status else "is ending"
     return refused(f"saga {core.state.id!r} {how} and accepts no more calls")
+
+
+async def _refuse_if_in_doubt(core: Core, tool: Tool) -> Result | None:
+    """Refuse a keyed write while the service may remember a deleted run that left unknown effects.
+
+    The old key could return a charge that was refunded, and a new key could repeat one that was not.
+    """
+    if not tool.keyed or tool.cls is EffectClass.CONVERGENT:
+        return None
+    spent = await core.spent_keys()
+    if not any(since is not None and core.is_key_valid(tool, since) for since in spent.values()):
+        return None
+    return refused(
+        f"{tool.name} was not called: an earlier run of saga {core.state.id!r} was settled manually and then "
+        "deleted, so it is unknown which of its effects remain. If this is a new request, use another saga id"
+    )
 
 
 async def _refuse_by_rules(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> Result | None:
@@ -282,7 +300,7 @@ async def write_intent(
 ) -> AdmittedCall | Result:
     """Journal the intent of a call, with the extra fields `more`, and mark it as in flight."""
     tool = admitted.tool
-    key = key_of(core.state.id, call_id)
+    key, undo_key = keys_of_write(core.state.id, call_id, await core.spent_keys())
     if "approval" in more:  # use the key that was approved
         key = core.state.questions[more["approval"]].package["question"]["key"]
     body = {
@@ -292,7 +310,7 @@ async def write_intent(
         "args": args,
         "key": key,
         "before": before,
-        "undo": {"name": tool.named("undo"), "key": key_of(core.state.id, call_id + UNDO_SUFFIX)},
+        "undo": {"name": tool.named("undo"), "key": undo_key},
         "at": core.config.clock(),
         **more,
     }

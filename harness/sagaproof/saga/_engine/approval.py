@@ -10,18 +10,17 @@ from sagaproof.saga._engine.core import Core, json_copy
 from sagaproof.saga._engine.escalation import send_to_desk
 from sagaproof.saga._engine.pivot import pivot_view
 from sagaproof.saga._engine.summary import steps_of
-from sagaproof.saga._journal.keys import desk_key_field, join_key, key_of
+from sagaproof.saga._journal.keys import desk_key_field, join_key, keys_of_write
 from sagaproof.saga._journal.state import Question, question_name
 from sagaproof.saga._tools.result import Outcome, Result, refused
 from sagaproof.saga.journal import to_text
 from sagaproof.saga.tool import Tool
 
 
-def approval_package(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> dict[str, Any]:
+def approval_package(core: Core, tool: Tool, args: dict[str, Any], call_id: str, key: str) -> dict[str, Any]:
     """Build the case for an approval request. An approval is bound to its tool, arguments and key."""
     state, redactor = core.state, core.redactor
     args = redactor.data(args)
-    key = key_of(state.id, call_id)
     given = shortened(", ".join(f"{name}={to_text(value)}" for name, value in args.items()))
     what = f"{call_id}: approve or reject {tool.name}({given}) (key {key}). It is irreversible."
     question = {"call_id": call_id, "tool": tool.name, "args": args, "key": key}
@@ -126,9 +125,11 @@ async def _find_or_ask(core: Core, tool: Tool, args: dict[str, Any], call_id: st
         earlier_call = f"for {other.tool} with {other.args}, which was not sent"
         return refused(f"call id {call_id!r} was used before, {earlier_call}. Use a unique id for each call")
     number = 1 + sum(question.call_id == call_id for question in core.state.questions)
-    package = approval_package(core, tool, args, call_id)
+    spent = await core.spent_keys()
+    key, _ = keys_of_write(core.state.id, call_id, spent)
+    package = approval_package(core, tool, args, call_id, key)
     body = {"call_id": call_id, "tool": tool.name, "args": json_copy(args), "number": number, "at": now}
-    body |= desk_key_field(core.state.id, question_name(call_id, number))
+    body |= desk_key_field(core.state.id, question_name(call_id, number), spent)
     await core.write("question", {**body, "package": package, "lifetime_s": core.config.approval_lifetime_s})
     return core.state.questions[-1]
 

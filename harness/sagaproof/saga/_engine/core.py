@@ -23,6 +23,7 @@ from sagaproof.saga._engine.lease_holder import LeaseHolder
 from sagaproof.saga._engine.ports import Port
 from sagaproof.saga._engine.telemetry import Attempt
 from sagaproof.saga._journal.leases import ATTEMPTS_MAX, LEASE_S, LeasedJournal
+from sagaproof.saga._journal.spent_keys import SpentKeys
 from sagaproof.saga._journal.state import SagaState, StepState
 from sagaproof.saga._pydantic import to_jsonable_python
 from sagaproof.saga._tools.classify import Verdict, classify, classify_undo
@@ -114,6 +115,7 @@ class Core:
     in_flight: InFlightCalls = field(init=False)
     lease: LeaseHolder = field(init=False)
     redactor: Redactor = field(init=False)
+    _spent_keys: SpentKeys | None = field(init=False, default=None)
 
     def __post_init__(self) -> None:
         self.unreported |= self.state.unreported.keys()
@@ -165,6 +167,23 @@ class Core:
             lease = await config.access.run(config.leases.begin, self.state.id, record, config.lease_s)
             self.lease.adopt(lease)
         self.state.apply(record)
+
+    async def spent_keys(self) -> SpentKeys:
+        """Return the keys that deleted runs of this id have spent; none if the journal keeps none.
+
+        They are read once the saga exists. It is not pruned while it is open, so they cannot change.
+        """
+        read = getattr(self.config.journal, "spent_keys", None)
+        if read is None:
+            return {}
+        if self._spent_keys is None:
+            async with self.mutex:
+                try:
+                    self._spent_keys = dict(await self.config.access.run(read, self.state.id))
+                except BaseException as error:
+                    self.lease.abandon_after(error)
+                    raise
+        return self._spent_keys
 
     async def release(self) -> None:
         """Let any other runner take the saga, unless this process is working on it."""

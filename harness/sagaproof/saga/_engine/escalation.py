@@ -12,7 +12,7 @@ from sagaproof.saga._engine.core import Config, Core, describe_error
 from sagaproof.saga._engine.summary import case_of
 from sagaproof.saga._engine.telemetry import Attempt
 from sagaproof.saga._journal.keys import desk_key_field, join_key
-from sagaproof.saga._journal.state import SagaState
+from sagaproof.saga._journal.state import SagaState, case_name
 from sagaproof.saga._tools.classify import Verdict, classify
 from sagaproof.saga.errors import NotApplied
 
@@ -25,7 +25,9 @@ async def escalate(core: Core, cause: str | None = None) -> None:
     async with core.mutex:
         if core.state.case is None or core.state.decision is not None:
             cause = cause or core.state.cause
-            key = desk_key_field(core.state.id, _case_name(core.state.case_number + 1))
+            key = desk_key_field(
+                core.state.id, case_name(core.state.case_number + 1), await core.spent_keys()
+            )
             await core.write("case", {"package": case_of(core, cause).to_json(), "cause": cause, **key})
         if core.state.status is None:
             await core.write("ended", {"status": "escalated"})
@@ -38,7 +40,7 @@ async def send_case(core: Core) -> bool:
     assert state.case is not None
     if not state.case_sent and not state.settled:
         number = state.case_number
-        key = state.case_key or join_key(state.id, _case_name(number))
+        key = state.case_key or join_key(state.id, case_name(number))
         receipt = await send_to_desk(core, state.case, key, f"case {key}")
         if receipt is None:
             return False
@@ -72,10 +74,6 @@ async def send_to_desk(core: Core, package: dict[str, Any], key: str, what: str)
         f"desk: {describe_error(attempts.error)}"
     )
     return None
-
-
-def _case_name(number: int) -> str:
-    return "case" if number == 1 else f"case-{number}"
 
 
 def classify_desk_error(error: Exception) -> Verdict:

@@ -12,6 +12,7 @@ from typing import Final
 
 from sagaproof.saga._journal.lease_table import COUNT_TRIGGER, LEASE_TABLE
 from sagaproof.saga._journal.saga_table import SAGA_TABLE
+from sagaproof.saga._journal.spent_keys import SPENT_KEY_TABLE
 from sagaproof.saga.journal import JournalError, UnreadableJournal
 
 _FIXED: Final = (3, 51, 3)
@@ -133,6 +134,7 @@ CREATE INDEX bounds ON record (kind, saga) WHERE kind = 'started' OR kind = 'clo
 {LEASE_TABLE}
 {COUNT_TRIGGER}
 {";".join(SAGA_TABLE)};
+{SPENT_KEY_TABLE};
 PRAGMA application_id = {APPLICATION_ID};
 PRAGMA user_version = {VERSION};
 """
@@ -168,6 +170,8 @@ def open_file(path: str) -> sqlite3.Connection:
         _validate(connection, path, whole=False)
         _set_durable(connection, path)
         _migrate(connection)
+        # Not part of the version: earlier releases ignore the table, and can still open the file.
+        connection.execute(SPENT_KEY_TABLE)
     except sqlite3.OperationalError as error:
         connection.close()
         raise JournalError(f"the journal {path} cannot be opened: {error}") from error

@@ -5,11 +5,15 @@ from __future__ import annotations
 import hashlib
 import json
 import re
+from collections.abc import Container
 from typing import Any, Final
 from urllib.parse import quote
 
 UNDO_SUFFIX = "/undo"
 """Appended to a call id to form the key of its undo. Call ids may not end with it."""
+
+DESK_PREFIX: Final = "desk:"
+"""Sets a desk's keys apart among the spent keys, since a call may have the id "case"."""
 
 _UNESCAPED: Final = "".join(chr(sign) for sign in range(0x20, 0x7F) if chr(sign) not in "%/")
 _LENGTH_MAX: Final = 255
@@ -33,15 +37,30 @@ def key_of(saga: str, within: str) -> str:
     return _fit_header(join_key(saga, within))
 
 
+def keys_of_write(saga: str, call_id: str, spent: Container[str]) -> tuple[str, str]:
+    """Return the key of a write and that of its undo, avoiding the keys that deleted runs have spent."""
+    name = _first_unspent(join_key(saga, call_id), spent)
+    return _fit_header(name), _fit_header(name + UNDO_SUFFIX)
+
+
+def _first_unspent(joined: str, spent: Container[str], prefix: str = "") -> str:
+    """Number a name until its key is free. A run that spends nothing leaves the next one the same keys."""
+    name, run = joined, 1
+    while prefix + _fit_header(name) in spent:
+        run += 1
+        name = f"{joined}{_DIGEST_MARKER}run{run}"
+    return name
+
+
 def key_of_read(saga: str, call_id: str, tool: str, args: dict[str, Any]) -> str:
     """Return the key of a read. It includes the arguments, since unjournalled reads may share an id."""
     digest = _digest(json.dumps([tool, args], sort_keys=True))[:16]
     return _fit_header(f"{join_key(saga, call_id)}{_DIGEST_MARKER}{digest}")
 
 
-def desk_key_field(saga: str, within: str) -> dict[str, str]:
+def desk_key_field(saga: str, within: str, spent: Container[str]) -> dict[str, str]:
     """Return the record field for a desk key; empty if the key is `join_key(saga, within)`."""
-    key = key_of(saga, within)
+    key = _fit_header(_first_unspent(join_key(saga, within), spent, DESK_PREFIX))
     return {} if key == join_key(saga, within) else {"key": key}
 
 

@@ -9,6 +9,7 @@ from datetime import timedelta
 from typing import Final
 
 from sagaproof.saga._journal.lease_table import WriteOffTable
+from sagaproof.saga._journal.spent_keys import SpentKeys, spent_keys_of
 from sagaproof.saga._journal.state import SagaState
 from sagaproof.saga.errors import SagaMisuse
 from sagaproof.saga.journal import Record, UnreadableJournal
@@ -25,6 +26,7 @@ _IS_UNTOUCHED: Final = (
     "SELECT 1 FROM saga WHERE closed_at = ? AND id = ? "
     "AND NOT EXISTS (SELECT 1 FROM lease WHERE lease.saga = saga.id)"
 )
+_SPEND: Final = "INSERT OR REPLACE INTO spent_key (saga, key, in_doubt_since) VALUES (?, ?, ?)"
 
 
 class Retention(WriteOffTable):
@@ -38,7 +40,8 @@ class Retention(WriteOffTable):
         """Delete the sagas that finished more than `older_than` ago, and return their number.
 
         A saga that is open, parked or unreadable, or whose case is not settled, is kept. It is safe to
-        interrupt this, and to call it while sagas run.
+        interrupt this, and to call it while sagas run. The keys of undone calls are kept, so that a later run
+        of the same id gets new ones.
 
         Args:
             older_than: Make it longer than any request can be redelivered. The id of a deleted saga is
@@ -55,13 +58,18 @@ class Retention(WriteOffTable):
             )
         count = 0
         for batch in self._closed_before(time.time() - older_than.total_seconds()):
-            finished = [(closed_at, saga) for closed_at, saga in batch if self._is_finished(saga)]
+            spent = {saga: self._spent_if_finished(saga) for _, saga in batch}
             with self.transaction("could not delete finished sagas") as connection:
-                for closed_at, saga in finished:
-                    if connection.execute(_IS_UNTOUCHED, (closed_at, saga)).fetchone() is None:
+                for closed_at, saga in batch:
+                    keys = spent[saga]
+                    if (
+                        keys is None
+                        or connection.execute(_IS_UNTOUCHED, (closed_at, saga)).fetchone() is None
+                    ):
                         continue
                     count += 1
                     if not dry_run:
+                        connection.executemany(_SPEND, [(saga, *entry) for entry in keys.items()])
                         connection.execute("DELETE FROM record WHERE saga = ?", (saga,))
         return count
 
@@ -75,10 +83,14 @@ class Retention(WriteOffTable):
             yield batch
             after = batch[-1]
 
-    def _is_finished(self, saga: str) -> bool:
+    def _spent_if_finished(self, saga: str) -> SpentKeys | None:
+        """Return the keys that a saga has spent; None if it may not be deleted."""
         try:
-            state = SagaState.of(saga, self.read(saga))
+            records = self.read(saga)
+            state = SagaState.of(saga, records)
         except UnreadableJournal:
-            return False
+            return None
         has_open_case = state.case is not None and not state.settled
-        return state.is_closed and not has_open_case
+        if has_open_case or not state.is_closed:
+            return None
+        return spent_keys_of(saga, records)

@@ -40,6 +40,7 @@ _RELEASE: Final = "DELETE FROM lease WHERE saga = ?"
 _CLAIMED: Final = "SELECT saga, settled IS NOT NULL FROM lease ORDER BY saga"
 _NUMBER: Final = "SELECT number FROM lease WHERE saga = ?"
 _READ: Final = "SELECT number, kind, body, checksum FROM record WHERE saga = ? ORDER BY number"
+_SPENT: Final = "SELECT key, in_doubt_since FROM spent_key WHERE saga = ?"
 _NEWEST: Final = "SELECT saga, number, kind, body, checksum FROM record ORDER BY id DESC LIMIT 32"
 
 _GONE: Final = re.compile("no such (table|column)|has no column")
@@ -194,6 +195,13 @@ class SqliteJournal(Retention):
                 claimed = dict(connection.execute(_CLAIMED).fetchall())
         return [saga for saga in {**found, **claimed} if not claimed.get(saga)]
 
+    def spent_keys(self, saga: str) -> dict[str, float | None]:
+        """Return what `prune` has kept of the deleted runs of a saga id; see `spent_keys_of`."""
+        with self._reading():
+            connection = self._checked_connection()
+            with self._lock:
+                return dict(connection.execute(_SPENT, (saga,)).fetchall())
+
     def clear(self) -> None:
         """Delete all sagas, including open ones, so that a test can reuse the journal."""
         with self._reading():
@@ -202,6 +210,7 @@ class SqliteJournal(Retention):
                 self._before_write()
                 connection.execute("DELETE FROM record")
                 connection.execute("DELETE FROM lease")
+                connection.execute("DELETE FROM spent_key")
 
     def close(self) -> None:
         """Close the journal; an in-memory one is lost. Closing it again does nothing."""

@@ -62,6 +62,11 @@ class Decided:
         return f"{self.by} decided: {what}{about}{f' ({why})' if why else ''}"
 
 
+def case_name(number: int) -> str:
+    """Return the name, within its saga, of the `number`-th case."""
+    return "case" if number == 1 else f"case-{number}"
+
+
 def question_name(call_id: str, number: int) -> str:
     """Return the name, within its saga, of the `number`-th approval request for a call."""
     return f"approval/{escape_part(call_id)}" + (f"/{number}" if number > 1 else "")
