@@ -7,6 +7,7 @@ import stripe
 from tests.dialects.stripe_support import (
     DAY,
     HOUR,
+    URL,
     Events,
     add_shop,
     broken_invariants,
@@ -75,12 +76,94 @@ def test_nothing_is_charged_after_a_cancellation(world):
 
     assert subscriptions.cancel("sub_now").status == "canceled"
     assert subscriptions.update("sub_later", {"cancel_at_period_end": True}).status == "active"
-    assert world.billing.customer_cancels("sub_portal")["data"]["object"]["cancel_at_period_end"]
+    assert world.billing.customer_cancels("sub_portal")["data"]["object"]["cancel_at"]
     world.clock.advance(100 * DAY)
     assert (charged(world), len(events.take())) == ([1000] * 3, 3)
     assert (len(subscriptions.list()), len(subscriptions.list({"status": "canceled"}))) == (0, 3)
     assert error_of(subscriptions.cancel, "sub_now").code == "resource_missing"
     assert error_of(subscriptions.update, "sub_now", {"cancel_at_period_end": False}).http_status == 400
+
+
+def subscribe_directly(_world, params, options):
+    return subscriptions.create(
+        {"customer": "cus_7", "items": [{"price": "price_pro"}], **params}, options
+    ).id
+
+
+def subscribe_in_checkout(world, params, options):
+    lines = [{"price": "price_pro", "quantity": 1}]
+    page = {"mode": "subscription", "line_items": lines, "success_url": URL, "subscription_data": params}
+    session = billing.checkout.sessions.create(page, options)
+    return world.billing.customer_pays(session.id)["data"]["object"]["subscription"]
+
+
+@pytest.mark.parametrize("start", [subscribe_directly, subscribe_in_checkout])
+@pytest.mark.parametrize(
+    ("version", "chosen", "mode"),
+    [
+        ("2025-08-27.basil", None, "classic"),
+        ("2025-08-27.basil", "flexible", "flexible"),
+        ("2025-09-30.clover", None, "flexible"),
+        ("2025-09-30.clover", "classic", "classic"),
+    ],
+)
+def test_the_billing_mode_decides_how_the_portal_cancels(start, version, chosen, mode):
+    with speaking(billing="stripe") as world:
+        add_shop(world)
+        name = start(world, {"billing_mode": {"type": chosen}} if chosen else {}, {"stripe_version": version})
+
+        data = world.billing.customer_cancels(name)["data"]
+
+        changed = data["object"]
+        assert changed["billing_mode"]["type"] == mode
+        assert changed["cancel_at"] == changed["items"]["data"][0]["current_period_end"]
+        assert changed["cancel_at_period_end"] == (mode == "classic")
+        assert ("cancel_at_period_end" in data["previous_attributes"]) == (mode == "classic")
+        world.clock.advance(100 * DAY)
+        assert (subscriptions.retrieve(name).ended_at, charged(world)) == (changed["cancel_at"], [3000])
+
+
+@pytest.mark.parametrize("params", [{"cancel_at": ""}, {"cancel_at_period_end": False}])
+def test_a_cancellation_in_the_portal_is_withdrawn(world, params):
+    add_shop(world)
+    made = subscribe()
+    world.billing.customer_cancels(made.id)
+
+    resumed = subscriptions.update(made.id, params)
+
+    assert (resumed.cancel_at, resumed.canceled_at) == (None, None)
+    assert (renew(world, made).status, charged(world)) == ("active", [1000, 1000])
+
+
+def test_the_date_of_a_cancellation_does_not_follow_the_period(world):
+    add_shop(world)
+    made = subscribe()
+    end = subscriptions.update(made.id, {"cancel_at": item_of(made).current_period_end}).cancel_at
+
+    subscriptions.update(made.id, {"trial_end": end + 10 * DAY})
+    world.clock.advance(100 * DAY)
+
+    assert subscriptions.retrieve(made.id).ended_at == end
+
+
+def test_a_cancellation_within_a_period_is_not_modelled(world):
+    add_shop(world)
+    made = subscribe()
+
+    with raises_message(stripe.APIConnectionError, "cancel_at", varying=r"(?s)^.*with error message"):
+        subscriptions.update(made.id, {"cancel_at": made.created + DAY})
+
+
+@pytest.mark.parametrize(("mode", "credit"), [("classic", -1500), ("flexible", -500)])
+def test_the_flexible_mode_credits_what_was_charged(world, mode, credit):
+    add_shop(world)
+    made = subscribe(billing_mode={"type": mode})
+    item = go_to_the_middle(world, made)
+
+    billing.subscription_items.update(item.id, {"price": "price_pro", "proration_behavior": "none"})
+    billing.subscription_items.update(item.id, {"price": "price_basic"})
+
+    assert sorted(one.amount for one in billing.invoice_items.list()) == [credit, 500]
 
 
 def test_a_cancellation_stops_the_draft_of_a_renewal(world):

@@ -48,7 +48,9 @@ class Books(Records):
     promotion_codes = Table(gone=_WITHDRAWN, volatile=(*STAMPS, "times_redeemed"))
     payment_links = Table(gone=_WITHDRAWN, volatile=STAMPS)
     checkout_sessions = Table(gone={"status": ("open", "expired")}, volatile=(*STAMPS, "due_at"))
-    subscriptions = Table(gone={"status": ("incomplete", *ENDED)}, volatile=(*STAMPS, *_CYCLE))
+    subscriptions = Table(
+        gone={"status": ("incomplete", *ENDED)}, volatile=(*STAMPS, *_CYCLE, "billed_rates")
+    )
     connected_accounts = Table(gone=_WITHDRAWN, volatile=STAMPS)
     transfers = Table(gone={"reversed": (True,), **_NOT_BINDING}, volatile=STAMPS)
     other_objects = Table(gone=_NOT_BINDING, volatile=STAMPS)

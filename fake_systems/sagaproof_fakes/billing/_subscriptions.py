@@ -98,7 +98,7 @@ class Subscriptions(SetUp):
                 return f"{session['id']} is {session['status']} and has {count} subscriptions"
         bought: list[Row] = []
         for row in subscriptions:
-            if row["status"] in ENDED or row["cancel_at_period_end"]:
+            if row["status"] in ENDED or row["cancel_at_period_end"] or row.get("cancel_at"):
                 continue
             if row["session"] is not None:
                 bought.append(row)

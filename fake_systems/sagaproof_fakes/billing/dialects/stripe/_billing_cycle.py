@@ -21,6 +21,13 @@ _TRIAL_NOTICE_S: Final = 3 * DAY_S
 _PRORATION_STEP_S: Final = DAY_S // 2
 """Stripe prorates by the second. Here, that would make a retry charge less than the fault-free run does."""
 
+
+def ends_at(subscription: Row) -> int | None:
+    """Return when a subscription is set to end. Unlike the flag, `cancel_at` does not follow the period."""
+    end: int | None = subscription["period_end" if subscription["cancel_at_period_end"] else "cancel_at"]
+    return end
+
+
 SUBSCRIPTION: Final = Resource(
     "subscription",
     prefix="sub",
@@ -28,7 +35,6 @@ SUBSCRIPTION: Final = Resource(
     table="subscriptions",
     fields={
         "automatic_tax": {"enabled": False},
-        "billing_mode": {"type": "classic"},
         "billing_schedules": [],
         "invoice_settings": {"issuer": {"type": "self"}},
     },
@@ -38,7 +44,11 @@ SUBSCRIPTION: Final = Resource(
     "trial_start",
     computed=lambda row: {
         "billing_cycle_anchor": row["anchor"],
-        "cancel_at": row["period_end"] if row["cancel_at_period_end"] else None,
+        "billing_mode": {
+            "type": row["billing_mode"],
+            "flexible": {"proration_discounts": "included"} if row["billing_mode"] == "flexible" else None,
+        },
+        "cancel_at": ends_at(row),
         "discounts": [f"di_{row['id']}"] if row.get("discount") else [],
         "start_date": seconds(row["created_at"]),
     },
@@ -119,6 +129,10 @@ class BillingCycle(CreditNotes):
     def _cost(self, item: Row) -> int:
         return times(self.fake.prices[item["price"]]["unit_amount_decimal"], item["quantity"])
 
+    def _rate(self, row: Row, item: Row) -> int:
+        """Return what an item costs for a whole period, after the discount."""
+        return self._cost(item) - self._amount_off(row.get("discount"), self._cost(item))
+
     def _line_for(self, row: Row, item: Row, amount: int) -> dict[str, Any]:
         price = self.fake.prices[item["price"]]
         return {
@@ -152,11 +166,17 @@ class BillingCycle(CreditNotes):
         used = max(0, self._now() - row["period_start"])
         used -= used % _PRORATION_STEP_S
         share = 1 - used / (row["period_end"] - row["period_start"])
+        billed = dict(self.fake.subscriptions[row["id"]]["billed_rates"])
         for item in items:
-            cost = self._cost(item) - self._amount_off(row.get("discount"), self._cost(item))
-            self._add_item(
-                row, {**self._line_for(row, item, sign * times(cost, share)), "proration": True}, None
-            )
+            rate = self._rate(row, item)
+            if sign > 0:
+                billed[item["id"]] = rate
+            elif row["billing_mode"] == "flexible":
+                # It credits what was charged, which a change without proration has left as it was.
+                rate = billed.pop(item["id"], 0)
+            line = self._line_for(row, item, sign * times(rate, share))
+            self._add_item(row, {**line, "proration": True}, None)
+        self._set(row, billed_rates=billed)
 
     def _draft(self, owner: Row, lines: Sequence[Row], pending: Sequence[Row], fields: Row) -> Row:
         """Create an invoice that Stripe issues by itself, for a subscription or a Checkout session."""
@@ -218,6 +238,8 @@ class BillingCycle(CreditNotes):
             months = self.fake.coupons[discount["coupon"]].get("duration_in_months")
             if months and now >= later(discount["start"], "month", months):
                 row = self._set(row, discount=None)
+        rates = {item["id"]: 0 if is_trial else self._rate(row, item) for item in row["items"]}
+        row = self._set(row, billed_rates=rates)
         lines = [self._line_for(row, item, 0 if is_trial else self._cost(item)) for item in row["items"]]
         return self._bill(row, reason, [*lines, *extras], since=since)
 
@@ -289,21 +311,24 @@ class BillingCycle(CreditNotes):
             return None
         if row["status"] == "incomplete":
             return int(row["period_start"] + _INCOMPLETE_S)
+        step_at = row["period_end"]
         if row["status"] == "trialing" and row.get("announced_trial_end") != row["trial_end"]:
-            return int(max(row["period_start"], row["trial_end"] - _TRIAL_NOTICE_S))
-        return int(row["period_end"])
+            step_at = max(row["period_start"], row["trial_end"] - _TRIAL_NOTICE_S)
+        return int(min(step_at, ends_at(row) or step_at))
 
     def _advance_subscription(self, row: Row) -> None:
         """Take the step that `_next_step_at` has scheduled."""
         is_trial = row["status"] == "trialing"
-        if is_trial and row.get("announced_trial_end") != row["trial_end"]:
+        end = ends_at(row)
+        is_over = end is not None and end <= self._now()
+        if is_trial and not is_over and row.get("announced_trial_end") != row["trial_end"]:
             row = self._set(row, announced_trial_end=row["trial_end"])
             self.publish(self._subscription_view(row), "customer.subscription.trial_will_end")
             return
         without_card = (row.get("trial_settings") or {}).get("end_behavior", {}).get("missing_payment_method")
         lacks_card = is_trial and without_card == "cancel" and self._card_of(row) is None
         with self._announcing(row):
-            if row["status"] == "incomplete" or row["cancel_at_period_end"] or lacks_card:
+            if row["status"] == "incomplete" or is_over or lacks_card:
                 self._bill_the_rest(row)
                 self._end(row)
             else:

@@ -10,7 +10,7 @@ from urllib.parse import parse_qsl, urlsplit
 from sagaproof import Table
 from sagaproof_fakes._people import person
 from sagaproof_fakes._records import Row
-from sagaproof_fakes.billing.dialects.stripe._billing_cycle import SUBSCRIPTION
+from sagaproof_fakes.billing.dialects.stripe._billing_cycle import SUBSCRIPTION, ends_at
 from sagaproof_fakes.billing.dialects.stripe._cards import SETUP_INTENT
 from sagaproof_fakes.billing.dialects.stripe._checkout import SESSION
 from sagaproof_fakes.billing.dialects.stripe._objects import DAY_S, Object
@@ -61,8 +61,10 @@ class Browser(Unrequested):
         with self._acting(row, f"the customer cancels {subscription}"):
             if not at_period_end:
                 self.cancel_subscription(subscription=subscription)
-            elif row["cancel_at_period_end"]:
+            elif ends_at(row):
                 raise invalid(f"{subscription} is already set to end")
+            elif row["billing_mode"] == "flexible":
+                self.update_subscription(subscription=subscription, cancel_at="max_period_end")
             else:
                 self.update_subscription(subscription=subscription, cancel_at_period_end=True)
         return self._outcome(("customer.subscription.",))
@@ -236,7 +238,7 @@ class Browser(Unrequested):
     def _subscribe(self, session: Row, card: str) -> dict[str, Any]:
         """Start the subscription of a session. It does not inherit the session's metadata."""
         details = {**(session.get("subscription_data") or {}), "session": session["id"]}
-        details |= {name: session.get(name) for name in ("automatic_tax", "discounts")}
+        details |= {name: session.get(name) for name in ("automatic_tax", "billing_mode", "discounts")}
         if session["amount_total"] or session.get("payment_method_collection") != "if_required":
             details["default_payment_method"] = self._attach(card, session["customer"])["id"]
         recurring = [line for line in session["lines"] if line["price"]["recurring"]]

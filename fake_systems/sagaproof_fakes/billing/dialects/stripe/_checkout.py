@@ -232,6 +232,8 @@ class Checkout(Subscriptions):
         recurring = [line for line in lines if line["price"]["recurring"]]
         if fields["mode"] == "subscription":
             self._check_items([{"price": line["price"]["id"]} for line in recurring])
+            # The version of this request decides, and not that in which the customer pays.
+            fields["billing_mode"] = {"type": self._billing_mode(fields.get("subscription_data") or {})}
         elif recurring:
             raise invalid("Invalid value: mode is payment, but a price is recurring.")
         trial = fields.get("subscription_data") or {}

@@ -136,6 +136,10 @@ _DISCOUNTS: Final[Fields] = {"discounts": [{"coupon": str, "promotion_code": str
 _TRIAL: Final[Fields] = {
     "trial_settings": {"end_behavior": Required({"missing_payment_method": Only("cancel", "create_invoice")})}
 }
+_BILLING_MODE: Final[Fields] = {
+    "type": Required(("classic", "flexible")),
+    "flexible": {"proration_discounts": Only("included")},
+}
 _ITEM: Final[Fields] = {
     **_META,
     "price": str,
@@ -356,6 +360,7 @@ PARAMETERS: Final[dict[str, Fields]] = {
     "POST /v1/subscriptions": {
         **_SUBSCRIPTION,
         "items": Required([_ITEM]),
+        "billing_mode": _BILLING_MODE,
         "collection_method": ("charge_automatically", "send_invoice"),
         "days_until_due": _DAYS,
         "trial_from_plan": bool,
@@ -365,6 +370,7 @@ PARAMETERS: Final[dict[str, Fields]] = {
         **_SUBSCRIPTION,
         "items": [{**_ITEM, "id": str, "deleted": bool}],
         "billing_cycle_anchor": Either(("now", "unchanged"), {"type": Required(("now", "unchanged"))}),
+        "cancel_at": Either(("max_billed_until", "max_period_end", "min_period_end"), _TIME),
         "cancellation_details": INERT,
         "pause_collection": {"behavior": Required(("keep_as_draft", "mark_uncollectible", "void"))},
     },
@@ -408,7 +414,7 @@ PARAMETERS: Final[dict[str, Fields]] = {
         "payment_method_options": _PAGE_METHOD_OPTIONS,
         "setup_intent_data": _DESCRIBED,
         "shipping_options": [{"shipping_rate_data": Required(_SHIPPING_RATE)}],
-        "subscription_data": {**_SUBSCRIPTION_DATA, "trial_end": _TIME},
+        "subscription_data": {**_SUBSCRIPTION_DATA, "billing_mode": _BILLING_MODE, "trial_end": _TIME},
     },
     "POST /v1/checkout/sessions/{checkout_session}": _META,
     "GET /v1/checkout/sessions": {

@@ -10,12 +10,13 @@ from sagaproof.dialects import variant
 from sagaproof_fakes._records import Row
 from sagaproof_fakes.billing._books import ENDED
 from sagaproof_fakes.billing.dialects.stripe._api import DECLINES, endpoint, missing
-from sagaproof_fakes.billing.dialects.stripe._billing_cycle import SUBSCRIPTION, BillingCycle
+from sagaproof_fakes.billing.dialects.stripe._billing_cycle import SUBSCRIPTION, BillingCycle, ends_at
 from sagaproof_fakes.billing.dialects.stripe._cards import SETUP_INTENT
 from sagaproof_fakes.billing.dialects.stripe._objects import DAY_S, Object
 from sagaproof_fakes.billing.dialects.stripe._payments import Payments
 from sagaproof_fakes.billing.dialects.stripe._resources import serves
 from sagaproof_fakes.billing.dialects.stripe._schema import invalid
+from sagaproof_fakes.billing.dialects.stripe._versions import CLOVER
 
 _CANCEL: Final = "DELETE /v1/subscriptions/{subscription}"
 _CHANGE: Final[dict[str, Any]] = {"effect": "reversible", "restores": ("subscriptions", "*")}
@@ -24,6 +25,7 @@ _KEPT: Final = (
     *("metadata", "pause_collection", "payment_settings", "trial_settings"),
 )
 """The parameters that become fields as they are."""
+_NOT_ENDING: Final[dict[str, Any]] = {"cancel_at": None, "cancel_at_period_end": False, "canceled_at": None}
 _BEHAVIOURS: Final = ("payment_behavior", "proration_behavior")
 
 
@@ -61,7 +63,7 @@ class Subscriptions(BillingCycle):
         if row["status"] in ENDED:
             raise Refusal(404, "already_canceled", f"No such subscription: '{subscription}'")
         with self._announcing(row):
-            self._set(row, cancel_at_period_end=False, canceled_at=None, **self._settings(row, details))
+            self._set(row, **_NOT_ENDING, **self._settings(row, details))
             if details.get("prorate") and row["status"] != "incomplete":
                 self._prorate(row, row["items"], -1)
             if details.get("invoice_now"):
@@ -180,7 +182,8 @@ class Subscriptions(BillingCycle):
             "currency": price["currency"],
             "items": items,
             "collection_method": method,
-            "cancel_at_period_end": False,
+            "billing_mode": self._billing_mode(details),
+            **_NOT_ENDING,
             "session": details.get("session"),
             **dict.fromkeys(("anchor", "period_start", "period_end"), now),
         }
@@ -193,6 +196,12 @@ class Subscriptions(BillingCycle):
             row |= self._trial_until(trial_end)
         return self.fake._insert(self.fake.subscriptions, row | self._settings(row, details))
 
+    def _billing_mode(self, details: Mapping[str, Any]) -> str:
+        """Return the mode of a new subscription. It keeps it, whatever the version of later requests."""
+        if details.get("billing_mode"):
+            return str(details["billing_mode"]["type"])
+        return "classic" if self.objects.version < CLOVER else "flexible"
+
     def _trial_until(self, end: int) -> dict[str, Any]:
         if not self._now() < end <= self._now() + 730 * DAY_S:
             raise invalid("Invalid value: trial_end is not within the next two years.")
@@ -203,9 +212,7 @@ class Subscriptions(BillingCycle):
         self._check_tax(details)
         self._check_attached(details.get("default_payment_method"), self.fake.customers[row["customer"]])
         fields = self.fields({name: details[name] for name in _KEPT if name in details}, row)
-        if details.get("cancel_at_period_end") not in {None, row["cancel_at_period_end"]}:
-            fields["cancel_at_period_end"] = details["cancel_at_period_end"]
-            fields["canceled_at"] = self._now() if details["cancel_at_period_end"] else None
+        fields |= self._notice(row, details)
         if details.keys() & {"discounts", "coupon", "promotion_code"}:
             in_old_form = [
                 {name: details[name]} for name in ("coupon", "promotion_code") if details.get(name)
@@ -215,6 +222,20 @@ class Subscriptions(BillingCycle):
             if discount:
                 self._redeem(discount)
         return fields
+
+    def _notice(self, row: Row, details: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the fields that schedule or withdraw a cancellation. Each form of it replaces the other."""
+        date, flag = details.get("cancel_at"), details.get("cancel_at_period_end")
+        if date is not None:
+            if isinstance(date, int) and date != row["period_end"]:
+                raise self.not_modelled("a cancel_at other than the end of the current period")
+            fields = {"cancel_at": row["period_end"], "cancel_at_period_end": False}
+        elif flag:
+            fields = {"cancel_at": None, "cancel_at_period_end": True}
+        else:
+            is_withdrawn = flag is False or "cancel_at" in details
+            return _NOT_ENDING if is_withdrawn else {}
+        return fields if ends_at(row) else {**fields, "canceled_at": self._now()}
 
     def _items(self, current: Sequence[Row], changes: Sequence[Row]) -> list[Row]:
         """Apply changes to items. One without an id adds an item, and a new price resets the quantity."""

@@ -14,7 +14,7 @@ NO_CHARGES: Final = "2022-11-15"
 BASIL: Final = "2025-03-31"
 """Periods move from a subscription to its items, and an invoice no longer names its payment."""
 CLOVER: Final = "2025-09-30"
-"""Discounts and promotion codes no longer contain their coupon."""
+"""Discounts and promotion codes no longer contain their coupon, and new subscriptions are `flexible`."""
 ENDIVE: Final = "2026-09-30"
 """`allowed_payment_method_types` replaces the parameter `payment_method_types`."""
 
