@@ -208,3 +208,58 @@ def test_two_sessions_cannot_redeem_a_last_coupon(world):
 
     with raises_message(UsageError, "billing.customer_pays", "last"):
         world.billing.customer_pays(second)
+
+
+MUG = {"price": "price_mug", "quantity": 1}
+PRO = {"price": "price_pro", "quantity": 1}
+SETUP = {"mode": "setup", "success_url": URL}
+RATE = {"shipping_rate_data": {"display_name": "Post", "fixed_amount": {"amount": 500, "currency": "usd"}}}
+
+
+def monthly(count):
+    price = {"currency": "usd", "unit_amount": 100, "recurring": {"interval": "month"}}
+    return [{"price_data": {**price, "product_data": {"name": "Seat"}}, "quantity": 1}] * count
+
+
+def page(ui_mode, version):
+    params = {"mode": "payment", "line_items": [MUG], "success_url": URL, "ui_mode": ui_mode}
+    return sessions.create(params, {"stripe_version": version})
+
+
+# A call with an argument that Stripe accepts, and one that it rejects.
+LIMITS = {
+    "currency": (
+        lambda more: sessions.create({**SETUP, **more}),
+        {"allowed_payment_method_types": ["card"]},
+        {},
+    ),
+    "payment_method_collection": (
+        lambda price: checkout(price, payment_method_collection="always"),
+        "price_pro",
+        "price_mug",
+    ),
+    "submit_type": (
+        lambda kind: sessions.create({**SETUP, "currency": "usd", "submit_type": kind}),
+        None,
+        "pay",
+    ),
+    "line_items": (lambda count: checkout(line_items=[MUG] * count), 100, 101),
+    "one-time": (lambda count: checkout("price_pro", line_items=[PRO, *[MUG] * count]), 20, 21),
+    "20 items": (lambda count: checkout("price_pro", line_items=monthly(count)), 20, 21),
+    "limit is 20": (lambda count: billing.payment_links.create({"line_items": [MUG] * count}), 20, 21),
+    "shipping_options": (lambda count: checkout(shipping_options=[RATE] * count), 5, 6),
+    "hosted_page": (lambda version: page("hosted", version), "2026-02-25.clover", "2026-03-25.dahlia"),
+}
+
+
+@pytest.mark.parametrize("named", LIMITS)
+def test_a_request_beyond_a_documented_limit_is_rejected(named):
+    call, valid, invalid = LIMITS[named]
+    with speaking(billing="stripe") as world:
+        add_shop(world)
+
+        assert call(valid).url
+        error = error_of(call, invalid)
+
+    assert error.http_status == 400
+    assert_message(error.user_message, named)

@@ -35,7 +35,7 @@ NOT_IN_THE_SDK = {
     "POST /v1/checkout/sessions": {"ui_mode=hosted", "ui_mode=embedded", "ui_mode=custom"},
     "POST /v1/subscriptions/{subscription}": {"billing_cycle_anchor=now", "billing_cycle_anchor=unchanged"},
 }
-"""The values of older SDKs, which the dialect accepts in every version."""
+"""The values of older SDKs, which the dialect also accepts; those of `ui_mode` only in their versions."""
 
 
 @cache

@@ -15,17 +15,20 @@ from sagaproof_fakes.billing.dialects.stripe._objects import DAY_S, Object, meth
 from sagaproof_fakes.billing.dialects.stripe._resources import Resource, serves
 from sagaproof_fakes.billing.dialects.stripe._schema import invalid
 from sagaproof_fakes.billing.dialects.stripe._subscriptions import Subscriptions
-from sagaproof_fakes.billing.dialects.stripe._versions import BASIL, LATE_INTENTS
+from sagaproof_fakes.billing.dialects.stripe._versions import BASIL, DAHLIA, LATE_INTENTS
 
 _HOSTED: Final = (None, "hosted", "hosted_page")
+_NEW_UI_MODES: Final = {"custom": "elements", "embedded": "embedded_page", "hosted": "hosted_page"}
 _MODES: Final = {
     "customer_creation": ("payment", "setup"),
     "discounts": ("payment", "subscription"),
     "invoice_creation": ("payment",),
     "line_items": ("payment", "subscription"),
     "payment_intent_data": ("payment",),
+    "payment_method_collection": ("subscription",),
     "setup_intent_data": ("setup",),
     "shipping_options": ("payment",),
+    "submit_type": ("payment", "subscription"),
     "subscription_data": ("subscription",),
 }
 """The modes in which a parameter is allowed."""
@@ -34,6 +37,7 @@ _EXCLUSIVE: Final = (
     ("customer", "customer_creation"),
     ("allow_promotion_codes", "discounts"),
 )
+_ONE_TIME_LINES_MAX: Final = 20
 _LIFETIME_MIN_S: Final = 1800
 _TOLERANCE_S: Final = 60
 """By how much a deadline may be off, since the client computes it before the request arrives."""
@@ -174,11 +178,15 @@ class Checkout(Subscriptions):
         mode = fields["mode"] = fields.get("mode") or ("payment" if is_old else None)
         _check_combination(fields)
         _check_urls(fields)
+        if self.objects.version >= DAHLIA and (new_name := _NEW_UI_MODES.get(fields.get("ui_mode", ""))):
+            raise invalid(f"Invalid value: ui_mode is {fields['ui_mode']}, which is now called {new_name}.")
         fields["status"] = "open"
         fields["due_at"] = fields.pop("expires_at", None) or self._now() + DAY_S
         if not _LIFETIME_MIN_S - _TOLERANCE_S <= fields["due_at"] - self._now() <= DAY_S + _TOLERANCE_S:
             raise invalid("Invalid value: expires_at is not from 30 minutes to 24 hours from now.")
         if mode == "setup":
+            if not any(map(fields.get, ("currency", "allowed_payment_method_types", "payment_method_types"))):
+                raise Refusal(400, "missing_field", "The request needs 'currency'")
             setup = {**(fields.get("setup_intent_data") or {}), "customer": fields.get("customer")}
             fields |= {"lines": [], "payment_status": "no_payment_required"}
             fields["setup_intent"] = self._create(SETUP_INTENT, setup)["id"]
@@ -231,6 +239,8 @@ class Checkout(Subscriptions):
             raise invalid("All prices of a session must have its currency.")
         recurring = [line for line in lines if line["price"]["recurring"]]
         if fields["mode"] == "subscription":
+            if len(lines) - len(recurring) > _ONE_TIME_LINES_MAX:
+                raise invalid(f"A subscription can begin with at most {_ONE_TIME_LINES_MAX} one-time prices.")
             self._check_items([{"price": line["price"]["id"]} for line in recurring])
             # The version of this request decides, and not that in which the customer pays.
             fields["billing_mode"] = {"type": self._billing_mode(fields.get("subscription_data") or {})}

@@ -1,8 +1,8 @@
 """Validate and convert the nested parameters of a request, which arrive as strings and dicts.
 
 A schema is `str`, `int`, `bool`, `float`, a `range` of integers, a tuple of all valid strings, a dict of
-fields, a list with the schema of its entries, or one of the classes below. The field "*" stands for any
-other. An empty string clears a value, and becomes None.
+fields, a list with the schema of its entries and optionally their greatest number, or one of the classes
+below. The field "*" stands for any other. An empty string clears a value, and becomes None.
 """
 
 from __future__ import annotations
@@ -118,7 +118,7 @@ class Parser:
                 raise invalid(f"Invalid value: {path} is not an object.")
             return self.fields(schema, value, path)
         if isinstance(schema, list):
-            return self._entries(schema[0], value, path)
+            return self._entries(schema, value, path)
         if isinstance(schema, Only):
             if value not in schema.values:
                 self._unmodelled(f"{path}={value}")
@@ -135,11 +135,13 @@ class Parser:
                 continue
         return self._value(schemas[-1], value, path)
 
-    def _entries(self, schema: Any, value: Any, path: str) -> list[Any]:
+    def _entries(self, schema: list[Any], value: Any, path: str) -> list[Any]:
         entries = list(value.values()) if _is_indexed(value) else value
         if not isinstance(entries, list) or "" in entries:
             raise invalid(f"Invalid value: {path} is not a list of values.")
-        return [self._value(schema, entry, f"{path}[{at}]") for at, entry in enumerate(entries)]
+        if len(schema) > 1 and len(entries) > schema[1]:
+            raise invalid(f"Invalid value: {path} is a list of {len(entries)}, and the limit is {schema[1]}.")
+        return [self._value(schema[0], entry, f"{path}[{at}]") for at, entry in enumerate(entries)]
 
 
 def _leaf(schema: Any, value: Any, path: str) -> Any:

@@ -26,6 +26,7 @@ _KEPT: Final = (
 )
 """The parameters that become fields as they are."""
 _NOT_ENDING: Final[dict[str, Any]] = {"cancel_at": None, "cancel_at_period_end": False, "canceled_at": None}
+_ITEMS_MAX: Final = 20
 _BEHAVIOURS: Final = ("payment_behavior", "proration_behavior")
 
 
@@ -266,6 +267,8 @@ class Subscriptions(BillingCycle):
         prices = [self.fake.prices[item["price"]] for item in items]
         if not prices or not all(price.get("recurring") for price in prices):
             raise invalid("A subscription needs at least one item, and each needs a recurring price.")
+        if len(prices) > _ITEMS_MAX:
+            raise invalid(f"A subscription can have at most {_ITEMS_MAX} items.")
         if len({price["id"] for price in prices}) < len(prices):
             raise invalid("Two items of a subscription cannot have the same price.")
         if len({price["currency"] for price in prices}) > 1:

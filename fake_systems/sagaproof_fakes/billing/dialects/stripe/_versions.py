@@ -15,6 +15,8 @@ BASIL: Final = "2025-03-31"
 """Periods move from a subscription to its items, and an invoice no longer names its payment."""
 CLOVER: Final = "2025-09-30"
 """Discounts and promotion codes no longer contain their coupon, and new subscriptions are `flexible`."""
+DAHLIA: Final = "2026-03-25"
+"""The values of Checkout's `ui_mode` have new names."""
 ENDIVE: Final = "2026-09-30"
 """`allowed_payment_method_types` replaces the parameter `payment_method_types`."""
 
