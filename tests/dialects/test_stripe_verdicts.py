@@ -7,7 +7,7 @@ import pytest
 import stripe
 from tests.campaigns import explored, fixes_of, problems, text_of
 from tests.dialects.stripe_support import DAY, add_shop, charged, checkout, payment_of, subscribe
-from tests.dialects.support import CARD, billing, send_letter
+from tests.dialects.support import CARD, billing, send_letter, speaking
 from tests.messages import assert_any_message
 
 from sagaproof import Table, explore, operation
@@ -33,12 +33,23 @@ def credit(subscription):
     )
 
 
+def credit_in_full(invoice):
+    billing.credit_notes.create(
+        {"invoice": invoice.id, "amount": invoice.total, "credit_amount": invoice.total}
+    )
+
+
 def change(**params):
     return billing.subscriptions.update("sub_7", params)
 
 
 def change_price(price, **more):
     return change(items=[{"id": "si_1", "price": price}], **more)
+
+
+def delete_prorations(_subscription):
+    for item in billing.invoice_items.list({"pending": True}).data:
+        billing.invoice_items.delete(item.id)
 
 
 def create_price():
@@ -78,6 +89,18 @@ STEPS = {
         lambda _: change_price("price_basic", proration_behavior="none"),
         refund,
     ),
+    "paid upgrade with a credit note": (
+        lambda: change_price("price_pro", proration_behavior="always_invoice", expand=["latest_invoice"]),
+        lambda _: change_price("price_basic", proration_behavior="none"),
+        lambda one: credit_in_full(one.latest_invoice),
+    ),
+    "upgrade with deleted prorations": (
+        lambda: change_price("price_pro"),
+        lambda _: change_price("price_basic", proration_behavior="none"),
+        delete_prorations,
+    ),
+    "other interval": (lambda: change_price("price_yearly"), lambda _: change_price("price_basic")),
+    "dated notice": (lambda: change(cancel_at="max_period_end"), lambda _: change(cancel_at="")),
     "notice": (lambda: change(cancel_at_period_end=True), lambda _: change(cancel_at_period_end=False)),
     "seats": (
         lambda: billing.subscription_items.update("si_1", {"quantity": 3}),
@@ -134,7 +157,7 @@ def add_subscriber(world):
     world.clock.advance(10 * DAY)
 
 
-def campaign_of(do, *undos, level="basic", plan="mail.send.1=422"):
+def campaign_of(do, *undos, level="basic", plan="mail.send.1=422", set_up=add_subscriber):
     def saga():
         made = do()
         try:
@@ -146,7 +169,7 @@ def campaign_of(do, *undos, level="basic", plan="mail.send.1=422"):
 
     @explore(saga=saga, dialects=DIALECTS, level=level)
     def test(world):
-        add_subscriber(world)
+        set_up(world)
         saga()
 
     return explored(test, plan)
@@ -167,6 +190,71 @@ def test_each_part_of_a_compensation_is_needed(step, omitted):
     calls = [call for at, call in enumerate(STEPS[step]) if at != omitted]
 
     assert problems(campaign_of(*calls))
+
+
+PRORATIONS = ["create_prorations", "always_invoice", "none"]
+
+
+@pytest.mark.parametrize("back", PRORATIONS)
+@pytest.mark.parametrize("there", PRORATIONS)
+@pytest.mark.parametrize("mode", ["classic", "flexible"])
+@pytest.mark.parametrize(("old", "new"), [("price_basic", "price_pro"), ("price_pro", "price_basic")])
+def test_a_change_back_is_judged_by_what_the_customer_pays(old, new, mode, there, back):
+    def set_up(world):
+        add_shop(world)
+        world.billing.add_subscription("sub_7", price=old, billing_mode={"type": mode})
+        world.clock.advance(10 * DAY)
+
+    def do():
+        change_price(new, proration_behavior=there)
+
+    def undo(_made=None):
+        change_price(old, proration_behavior=back)
+
+    def paid_in_a_year(*calls):
+        with speaking(billing="stripe") as world:
+            set_up(world)
+            for call in calls:
+                call()
+            world.clock.advance(365 * DAY)
+            return sum(charged(world))
+
+    is_even = paid_in_a_year(do, undo) == paid_in_a_year()
+
+    campaign = campaign_of(do, undo, level="strict", set_up=set_up)
+
+    assert problems(campaign) == (set() if is_even else {"incomplete-compensation"}), text_of(campaign)
+
+
+@pytest.mark.parametrize("proration", PRORATIONS)
+def test_the_customer_may_pay_for_the_time_until_the_change_back(proration):
+    campaign = campaign_of(
+        lambda: change_price("price_pro", proration_behavior=proration),
+        lambda _: time.sleep(DAY / 2),
+        lambda _: change_price("price_basic", proration_behavior=proration),
+    )
+
+    assert not campaign.findings, text_of(campaign)
+
+
+@pytest.mark.parametrize(
+    ("back", "amount", "level", "problem"),
+    [
+        ("none", 100, "basic", "incomplete-compensation"),
+        ("always_invoice", None, "strict", "missing-escalation"),
+    ],
+)
+def test_a_refund_that_gives_back_too_little_or_too_much_is_a_problem(back, amount, level, problem):
+    campaign = campaign_of(
+        lambda: change_price("price_pro", proration_behavior="always_invoice"),
+        lambda _: change_price("price_basic", proration_behavior=back),
+        lambda one: billing.refunds.create(
+            {"payment_intent": payment_of(one.latest_invoice), "amount": amount}
+        ),
+        level=level,
+    )
+
+    assert problems(campaign) == {problem}
 
 
 @pytest.mark.parametrize(

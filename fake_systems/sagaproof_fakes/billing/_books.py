@@ -13,6 +13,7 @@ ENDED: Final = ("canceled", "incomplete_expired")
 """The statuses that a subscription never leaves."""
 
 _NOT_BINDING: Final = {"is_binding": (False,)}
+_OFFSET: Final = {"is_offset": (True,)}
 _WITHDRAWN: Final = {"active": (False,), "status": ("deleted",), **_NOT_BINDING}
 _CYCLE: Final = ("anchor", "period_start", "period_end", "canceled_at", "ended_at", "latest_invoice")
 
@@ -24,6 +25,7 @@ class Books(Records):
     Neither does a payment that was never confirmed, or an item that is part of an invoice's total. Only a
     dialect creates those two, the rows from the table `products` on, and rows whose `is_binding` is false.
     Such a row commits nobody to anything, like an invoice over nothing, and so needs no compensation.
+    Nor does one that `is_offset` by others, like the invoices of an upgrade and of the change back.
     """
 
     name = "billing"
@@ -31,16 +33,19 @@ class Books(Records):
 
     customers = Table(gone={"status": ("deleted",)}, volatile=(*STAMPS, "payment_methods"))
     invoices = Table(
-        gone={"status": ("void", "deleted"), **_NOT_BINDING}, volatile=(*STAMPS, "due_at", "transitions")
+        gone={"status": ("void", "deleted"), **_NOT_BINDING, **_OFFSET},
+        volatile=(*STAMPS, "due_at", "transitions"),
     )
     payments = Table(
-        gone={"status": ("void", "refunded", "unconfirmed")},
+        gone={"status": ("void", "refunded", "unconfirmed"), **_OFFSET},
         volatile=(*STAMPS, "captures", "canceled_at", "authorized_at"),
     )
     items = Table(gone={"status": ("billed", "deleted"), **_NOT_BINDING}, volatile=STAMPS)
     refunds = Table(gone={"kind": ("refund",)}, volatile=STAMPS)
     batches = Table(gone={"status": ("reversed",)}, volatile=STAMPS)
-    credits = Table(gone={"status": ("reversed",), "kind": ("reversal",), **_NOT_BINDING}, volatile=STAMPS)
+    credits = Table(
+        gone={"status": ("reversed",), "kind": ("reversal",), **_NOT_BINDING, **_OFFSET}, volatile=STAMPS
+    )
 
     products = Table(gone=_WITHDRAWN, volatile=STAMPS)
     prices = Table(gone=_WITHDRAWN, volatile=STAMPS)
@@ -51,6 +56,8 @@ class Books(Records):
     subscriptions = Table(
         gone={"status": ("incomplete", *ENDED)}, volatile=(*STAMPS, *_CYCLE, "billed_rates")
     )
+    prorations = Table(gone=_OFFSET, volatile=STAMPS)
+    """A row says that the changes to a subscription have billed more, or less, than they have given back."""
     connected_accounts = Table(gone=_WITHDRAWN, volatile=STAMPS)
     transfers = Table(gone={"reversed": (True,), **_NOT_BINDING}, volatile=STAMPS)
     other_objects = Table(gone=_NOT_BINDING, volatile=STAMPS)

@@ -175,7 +175,7 @@ class BillingCycle(CreditNotes):
                 # It credits what was charged, which a change without proration has left as it was.
                 rate = billed.pop(item["id"], 0)
             line = self._line_for(row, item, sign * times(rate, share))
-            self._add_item(row, {**line, "proration": True}, None)
+            self._add_item(row, {**line, "proration": True, "rate": sign * rate}, None)
         self._set(row, billed_rates=billed)
 
     def _draft(self, owner: Row, lines: Sequence[Row], pending: Sequence[Row], fields: Row) -> Row:
@@ -241,6 +241,8 @@ class BillingCycle(CreditNotes):
         rates = {item["id"]: 0 if is_trial else self._rate(row, item) for item in row["items"]}
         row = self._set(row, billed_rates=rates)
         lines = [self._line_for(row, item, 0 if is_trial else self._cost(item)) for item in row["items"]]
+        if reason == "subscription_update":  # the new period is part of what the change costs
+            lines = [{**line, "rate": rates[line["subscription_item"]]} for line in lines]
         return self._bill(row, reason, [*lines, *extras], since=since)
 
     def _schedule(self, draft: Row, pause: Mapping[str, str] | None = None) -> None:
