@@ -79,11 +79,11 @@ class Prorations(StripeApi):
             yield fake.invoices, fake.invoices[invoice]
             for payment in fake.payments.where(for_invoice=invoice):
                 yield fake.payments, payment
-            credits = fake.credits.where(for_invoice=invoice)
+            entries = fake.credits.where(for_invoice=invoice)
             for note in fake._credit_lines(invoice=invoice):
-                credits += [note, *fake.credits.where(credit_note=note["id"])]
-            for credit in credits:
-                yield fake.credits, credit
+                entries += [note, *fake.credits.where(credit_note=note["id"])]
+            for entry in entries:
+                yield fake.credits, entry
 
 
 def _with_new_rows_once(writes: Iterable[Change]) -> list[Change]:
