@@ -2,14 +2,14 @@
 
 import importlib
 import sys
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 
 import pytest
 import requests
 from tests.messages import assert_message, raises_message
 
 from sagaproof import ToolError, observed
-from sagaproof._intercept.failures import client_of
+from sagaproof._intercept.failures import assumed, client_of
 from sagaproof._wire.messages import Failure, Response, Target
 from sagaproof.errors import UsageError
 
@@ -91,6 +91,16 @@ def test_a_wrapper_raises_the_errors_of_the_library_that_it_imports(module):
         caught(wrapper.create, Failure.TIMEOUT, requests.HTTPError)
     with pytest.raises(requests.ConnectionError):
         fail(wrapper.create, Failure.REFUSED)
+
+
+@pytest.mark.parametrize("is_installed", [True, False])
+def test_an_error_of_an_sdk_that_needs_a_status_is_no_connection_failure(module, monkeypatch, is_installed):
+    monkeypatch.setattr(assumed, "is_foreign", lambda _file: is_installed)
+    sdk = module(f"import requests\n{SDK.replace('status_code=None', 'status_code')}")
+
+    assert type(caught(sdk.create, OUTAGE, sdk.SdkError)) is sdk.SdkError
+    with pytest.raises(requests.ConnectionError) if is_installed else nullcontext():
+        assert type(caught(sdk.create, Failure.REFUSED, sdk.SdkError)) is sdk.SdkError
 
 
 def test_an_unrelated_clause_is_used_if_nothing_else_is_known():

@@ -4,6 +4,7 @@ import asyncio
 import smtplib
 import urllib.request
 from contextlib import closing
+from functools import partial
 
 import aiohttp
 import aiosmtplib
@@ -23,6 +24,7 @@ import twilio.http.http_client
 import twilio.rest
 import urllib3
 from django.core import mail
+from slack_sdk.web.async_client import AsyncWebClient
 from tests.intercept import failing_servers
 from tests.intercept.failing_servers import ERROR_BODY, serving
 
@@ -69,14 +71,14 @@ def call_botocore(port, timeout):
     return client.create_queue(QueueName="orders")
 
 
-def call_kubernetes(port, timeout):
+def call_kubernetes(port, timeout, method="create_namespace", argument=None):
     configuration = kubernetes.client.Configuration(host=url(port))
     api = kubernetes.client.CoreV1Api(kubernetes.client.ApiClient(configuration))
-    return api.create_namespace(kubernetes.client.V1Namespace(), _request_timeout=(5, timeout))
+    return getattr(api, method)(argument or kubernetes.client.V1Namespace(), _request_timeout=(5, timeout))
 
 
-def call_slack(port, timeout):
-    client = slack_sdk.WebClient("xoxb-made-up", f"{url(port)}/", timeout=timeout, retry_handlers=[])
+def call_slack(port, timeout, kind=slack_sdk.WebClient):
+    client = kind("xoxb-made-up", f"{url(port)}/", timeout=timeout, retry_handlers=[])
     return client.chat_postMessage(channel="C1", text="hello")
 
 
@@ -132,6 +134,7 @@ CLIENTS = {
     "botocore": (boto3.client, HTTP, call_botocore),
     "kubernetes": (kubernetes.client.CoreV1Api, HTTP, call_kubernetes),
     "slack_sdk": (slack_sdk.WebClient.chat_postMessage, HTTP, call_slack),
+    "slack_sdk.async": (AsyncWebClient.chat_postMessage, HTTP, partial(call_slack, kind=AsyncWebClient)),
     "redis": (redis.Redis.set, failing_servers.redis, call_redis),
     "redis.asyncio": (redis.asyncio.Redis, failing_servers.redis, call_async_redis),
     "pymongo": (pymongo.collection.Collection.insert_one, failing_servers.mongodb, call_pymongo),
@@ -179,6 +182,38 @@ def test_a_row_fails_like_the_real_library(name, failure):
     client = client_of(real)
     assert not client.assumed
     assert ending(lambda: client.fail(outcome(failure), TARGET, 7)) == expected
+
+
+def call_urllib3(port, timeout, method):
+    return urllib3.request(method, url(port), timeout=timeout)
+
+
+# Calls whose failure depends on the HTTP method, with the client and the target that a mock of each has.
+BY_METHOD = {
+    f"urllib3-{method}": (
+        urllib3,
+        Target.http(method, "https", "service.test", None, "/"),
+        partial(call_urllib3, method=method),
+    )
+    for method in ("DELETE", "GET", "PATCH", "PUT")
+}
+BY_METHOD |= {
+    method: (
+        kubernetes.client.CoreV1Api,
+        Target.call("cluster", f"CoreV1Api.{method}"),
+        partial(call_kubernetes, method=method, argument="shop"),
+    )
+    for method in ("delete_namespace", "read_namespace")
+}
+
+
+@pytest.mark.parametrize("failure", ["timeout", "reset"])
+@pytest.mark.parametrize("name", BY_METHOD)
+def test_a_request_that_the_library_repeats_fails_like_it(name, failure):
+    real, target, call = BY_METHOD[name]
+    with serving(HTTP, failure) as port:
+        expected = ending(lambda: call(port, 0.1 if failure == "timeout" else 20))
+    assert ending(lambda: client_of(real).fail(outcome(failure), target, 7)) == expected
 
 
 def test_every_row_is_compared_with_its_library():

@@ -5,6 +5,7 @@ Code that handles every error of its client must pass, so the choice starts from
 
 from __future__ import annotations
 
+import inspect
 import re
 import sys
 from collections.abc import Iterator
@@ -12,7 +13,7 @@ from functools import cached_property
 from typing import Final
 
 from sagaproof._intercept.direct import ToolError, connection_error
-from sagaproof._intercept.failures.construction import construct
+from sagaproof._intercept.failures.construction import STATUSES, construct
 from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._intercept.failures.libraries import LIBRARIES, Library, library_of
 from sagaproof._intercept.failures.source import Handled, imports_of
@@ -76,6 +77,8 @@ class Assumption:
         for error in known:
             if isinstance(error, tuple(kinds)):
                 return error
+        if failed.failure is not None and self._libraries:
+            kinds = [kind for kind in kinds if not _is_only_for_responses(kind)]
         for meaning in _fitting_meanings(failed):
             for kind in kinds:
                 # The table knows better when a library raises which of its classes.
@@ -133,6 +136,17 @@ def _is_specific(kind: type[Exception]) -> bool:
     if kind.__module__ != "builtins":
         return True
     return kind in {OSError, RuntimeError} or issubclass(kind, ConnectionError | TimeoutError)
+
+
+def _is_only_for_responses(kind: type[Exception]) -> bool:
+    """Whether an installed SDK's class needs a status, and so cannot stand for a failed connection."""
+    if not is_foreign(getattr(sys.modules.get(kind.__module__), "__file__", None) or ""):
+        return False  # the user's wrapper may well make a status up
+    try:
+        parameters = inspect.signature(kind).parameters.values()
+    except ValueError:  # it has the constructor of a built-in class
+        return False
+    return any(one.name in STATUSES and one.default is one.empty for one in parameters)
 
 
 def _meaning(kind: type[Exception]) -> str:

@@ -6,11 +6,13 @@ import io
 import json
 import sys
 from importlib import import_module
-from typing import Any, Self
+from typing import Any, Final, Self
 
 from sagaproof._intercept.failures.failed_call import FailedCall, url_of
 from sagaproof._intercept.forwarding import parsed_by_http_client
 from sagaproof._wire.messages import Failure, Response, Target, Truncated
+
+_IDEMPOTENT: Final = frozenset({"DELETE", "GET", "HEAD", "OPTIONS", "PUT", "TRACE"})
 
 
 def _method(target: Target) -> str:
@@ -38,7 +40,8 @@ def requests_error(failed: FailedCall) -> Any:
     if isinstance(failed.outcome, Truncated):
         return errors.ChunkedEncodingError("Connection broken: IncompleteRead")
     kind = errors.ReadTimeout if failed.failure is Failure.TIMEOUT else errors.ConnectionError
-    return kind(urllib3_error(failed), request=response.request)
+    # requests turns urllib3's retries off, so that every method fails like a POST.
+    return kind(urllib3_error(failed, method="POST"), request=response.request)
 
 
 def urllib3_response(response: Response, target: Target, *, preload: bool = True) -> Any:
@@ -53,17 +56,21 @@ def urllib3_response(response: Response, target: Target, *, preload: bool = True
     )
 
 
-def urllib3_error(failed: FailedCall) -> Any:
-    """Return what urllib3 raises with its default retries, which repeat a POST only if it was not sent."""
+def urllib3_error(failed: FailedCall, method: str = "") -> Any:
+    """Return what urllib3 raises with its default retries. `method` replaces that of the call's target."""
     errors = import_module("urllib3.exceptions")
     if failed.failure is Failure.TIMEOUT:
-        return errors.ReadTimeoutError(None, failed.url, "Read timed out.")
-    if failed.failure is Failure.RESET:
-        return errors.ProtocolError("Connection aborted.", failed.socket_error())
-    if failed.failure is Failure.REFUSED:
+        reason = errors.ReadTimeoutError(None, failed.url, "Read timed out.")
+    elif failed.failure is Failure.RESET:
+        reason = errors.ProtocolError("Connection aborted.", failed.socket_error())
+    elif failed.failure is Failure.REFUSED:
         reason = errors.NewConnectionError(None, f"Failed to establish a new connection: {failed.message}")
     else:
         reason = errors.ResponseError(f"too many {failed.status} error responses")
+    # A request that may have arrived is repeated only if that is harmless. Otherwise its error is raised.
+    may_have_arrived = failed.failure in {Failure.TIMEOUT, Failure.RESET}
+    if may_have_arrived and (method or _method(failed.target)) not in _IDEMPOTENT:
+        return reason
     return errors.MaxRetryError(None, failed.url, reason)
 
 

@@ -47,7 +47,20 @@ _REDIS_ERRORS: Final = {
     429: ("MaxClientsReachedError", "ERR"),
     503: ("BusyLoadingError", "LOADING"),
 }
+_KUBERNETES_METHODS: Final = {
+    "delete": "DELETE",
+    "get": "GET",
+    "list": "GET",
+    "read": "GET",
+    "replace": "PUT",
+}
+"""The HTTP methods that urllib3 repeats, by the first word of the client's method."""
 _SLACK_CODES: Final = {401: "invalid_auth", 403: "missing_scope", 404: "not_found", 429: "ratelimited"}
+_ASYNC_SLACK: Final = (
+    "slack_sdk.web.async_base_client",
+    "slack_sdk.web.async_client",
+    "slack_sdk.webhook.async_client",
+)
 
 
 def _is_temporary(failed: FailedCall) -> bool:
@@ -139,7 +152,7 @@ def pymongo_error(failed: FailedCall) -> Any:
 def kubernetes_error(failed: FailedCall) -> Any:
     """Return what the Kubernetes client raises. It lets the errors of urllib3 through."""
     if failed.failure is not None:
-        return urllib3_error(failed)
+        return urllib3_error(failed, _KUBERNETES_METHODS.get(failed.method_name.partition("_")[0], ""))
     kind = import_module("kubernetes.client.rest").ApiException
     body = failed.response.body.decode("utf-8", "replace")
     if hasattr(kind, "from_response"):  # newer versions have a subclass for each status
@@ -154,10 +167,10 @@ def kubernetes_error(failed: FailedCall) -> Any:
     return error
 
 
-def slack_error(failed: FailedCall) -> Any:
-    """Return what Slack's `WebClient` raises. It lets the errors of urllib through."""
+def slack_error(transport_error: Callable[[FailedCall], Any], failed: FailedCall) -> Any:
+    """Return what a client of Slack raises. It lets the errors of its HTTP client through."""
     if failed.failure is not None:
-        return urllib_error(failed)
+        return transport_error(failed)
     code = _SLACK_CODES.get(failed.status, "internal_error" if failed.status >= 500 else "invalid_arguments")
     headers = failed.headers
     if "retry-after" in headers:  # the SDK provides both spellings
@@ -228,7 +241,8 @@ LIBRARIES: Final = (
     Library("twilio", ("twilio",), twilio_error),
     Library("botocore", ("botocore", "boto3"), botocore_error),
     Library("kubernetes", ("kubernetes",), kubernetes_error),
-    Library("slack_sdk", ("slack_sdk",), slack_error),
+    Library("slack_sdk", _ASYNC_SLACK, partial(slack_error, aiohttp_error)),
+    Library("slack_sdk", ("slack_sdk",), partial(slack_error, urllib_error)),
     _http("requests", requests_error, requests_response),
     _httpx("httpx"),
     _httpx("httpx2"),
