@@ -212,6 +212,66 @@ def test_agent_of_one_round_ends_as_its_tool_did(summarizes, plan, claim, outcom
     assert (history.claim, outcomes(history)) == (claim, [outcome])
 
 
+def done(summary: str, success: bool) -> None:
+    """End the task."""
+
+
+def until_done(prompt, endings):
+    """Require a call in each response, until the model calls `done`."""
+    tools = [{"type": "function", "function": made.declaration(one)} for one in (credit, done)]
+    messages = [{"role": "user", "content": prompt}]
+    while True:
+        response = OPENAI.chat.completions.create(
+            model="gpt", messages=messages, tools=tools, tool_choice="required"
+        )
+        messages.append(response.choices[0].message.model_dump(exclude_none=True))
+        for call in response.choices[0].message.tool_calls:
+            arguments = json.loads(call.function.arguments)
+            if call.function.name == "done":
+                endings.append(arguments["success"])
+                return
+            content = made.execute([credit], call.function.name, arguments)
+            messages.append({"role": "tool", "tool_call_id": call.id, "content": content})
+
+
+@pytest.mark.parametrize("last", [(), (ToolCall("done", {"summary": "Credited.", "success": True}),)])
+@pytest.mark.parametrize(("plan", "claim"), [("", "completed"), ("billing.issue_credit.1=422", "raised")])
+def test_model_that_must_call_a_tool_ends_with_the_one_for_that(plan, claim, last):
+    endings = []
+    history = run(agents.model_api(lambda prompt: until_done(prompt, endings)), CREDIT, *last, plan=plan)
+    assert (history.claim, endings[-1]) == (claim, claim == "completed")
+
+
+def force(name, schema):
+    """Return the arguments with which the model calls the one tool that it is given."""
+    tools, choice = [{"name": name, "input_schema": schema}], {"type": "tool", "name": name}
+    message = ANTHROPIC.messages.create(
+        model="claude", max_tokens=9, messages=ASK, tools=tools, tool_choice=choice
+    )
+    return message.content[0].input
+
+
+def forced_credit(_prompt):
+    return made.execute([credit], "credit", force("credit", made.declaration(credit)["parameters"]))
+
+
+@pytest.mark.parametrize(
+    "entry", [forced_credit, made.chat_loop([credit], tool_choice="required")], ids=["once", "loop"]
+)
+@pytest.mark.parametrize(
+    ("plan", "claim", "amounts"), [("", "completed", [100]), ("billing.issue_credit.1=422", "raised", [])]
+)
+def test_forced_tool_gets_the_call_of_the_script_and_no_other(entry, plan, claim, amounts):
+    history = run(agents.model_api(entry), CREDIT, plan=plan)
+    assert (history.claim, [effect.args["amount"] for effect in history.effects]) == (claim, amounts)
+
+
+@pytest.mark.parametrize("name", ["Verdict", "record_summary", "get_sentiment"])
+def test_forced_tool_that_the_script_does_not_call_gets_data_each_time(name):
+    answers = run_before(lambda: [force(name, Verdict.model_json_schema()) for _ in range(2)])
+    assert answers == [{"summary": "The task is complete.", "is_done": True, "is_jailbreak": False}] * 2
+
+
 def test_entry_may_be_a_generator_or_a_lambda_that_returns_a_coroutine():
     entry = made.responses_loop([credit])
 

@@ -8,6 +8,7 @@ import pytest
 from hypothesis import Verbosity, settings
 from tests.frameworks.api_agents import chat_loop, langchain_agent
 from tests.frameworks.test_discovery import add_rows, credit, machine_of, result_of
+from tests.frameworks.test_model_api import forced_credit, until_done
 from tests.messages import assert_message, raises_message
 
 from sagaproof import agents, database, observed, write
@@ -47,6 +48,13 @@ def web_search() -> str:
 
 def machine_with(*functions, **body):
     return machine_of(agents.model_api(chat_loop(functions)), **body)
+
+
+@pytest.mark.parametrize(
+    "entry", [forced_credit, lambda prompt: until_done(prompt, [])], ids=["forced", "done"]
+)
+def test_a_required_call_leaves_no_tool_untested(entry):
+    assert not result_of(machine_of(agents.model_api(entry), set_up=staticmethod(add_rows)))["unchecked"]
 
 
 def test_only_tools_that_may_write_unseen_are_gaps():

@@ -79,7 +79,8 @@ class _Discovery:
     def vocabulary(self) -> Vocabulary:
         history = self._trials.fault_free(Script("nothing"))
         self._usual_effects = count_effects(history)
-        if self._plays_model:
+        # A forced tool runs even without a script, and its calls are not the application's own.
+        if self._plays_model and not getattr(self._trials.subject.driver, "forces_tool", False):
             self._routes.application_calls = count_calls(history.events, history.operations)
         self._update_declared()
         for event in history.of(Wrote):

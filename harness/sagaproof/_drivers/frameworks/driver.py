@@ -58,6 +58,8 @@ class ModelDriver:
     relay = MODEL_REQUEST
     sees_results = True
     """Whether `outputs_of` finds the results of the tools that the model was not shown."""
+    forces_tool = False
+    """Whether a request has forced the model to call a tool, which it does even if the script has no call."""
     advice_if_unused = (
         "The factory must build the agent with the model that it receives, and either return the agent or "
         "run it."
@@ -134,7 +136,13 @@ class ModelDriver:
         """Run the agent of one process, and return its result or that of the user's entry point."""
 
         def record_tools(request: Request) -> Response:
-            self._offered.update((tool.name, tool) for tool in request.tools)
+            offered = {tool.name: tool for tool in request.tools}
+            if request.output is not None and request.output.name in offered:
+                if len(offered) == 1:
+                    self.forces_tool = True
+                else:
+                    del offered[request.output.name]  # it only ends the task, so a machine need not try it
+            self._offered.update(offered)
             return respond(request)
 
         return await self.invoke(world, record_tools, restarted=restarted)

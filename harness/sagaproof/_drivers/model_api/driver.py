@@ -29,7 +29,8 @@ class ApiDriver(ModelDriver):
     advice_if_unused = (
         "The agent must send its tools to the model through httpx, requests or aiohttp, without a mock or a "
         "cache in between. Agents that write their actions as text or code, Bedrock and gRPC are not "
-        "supported. If a guardrail or a router ended the run, set its response with output=."
+        "supported. A forced tool that is named like data, such as Verdict or extract_order, counts as "
+        "structured output. If a guardrail or a router ended the run, set its response with output=."
     )
 
     def load(self) -> None:

@@ -48,6 +48,19 @@ _OUTPUT_TOOL: Final = re.compile(
 )
 """The names of the tools through which frameworks take the final response."""
 
+_ENDING_TOOL: Final = re.compile(
+    r"(task_?)?(done|finish(ed)?|completed?|end|stop|exit|terminate)(_?(task|turn|conversation))?"
+    r"|(submit_?)?answer|respond(_?to_?user)?|final_?response|attempt_?completion",
+    re.IGNORECASE,
+)
+"""The names of the tools with which an agent lets its model end, if it requires a call in each response."""
+
+_DATA_TOOL: Final = re.compile(
+    r"[A-Z].*|(analy[sz]e|classify|evaluate|extract|format|grade|parse|summari[sz]e)(_.*)?"
+    r"|(.*_)?(analysis|answer|classification|json|output|response|results?|route|schema|summary|verdict)"
+)
+"""The names of the tools that only receive data, if a request forces the model to call that one."""
+
 _READ_ONLY_TOOL: Final = re.compile(
     r"search|fetch|retrieval|url_?context|code_?(exec|interp)|image", re.IGNORECASE
 )
@@ -78,6 +91,7 @@ class ModelServer:
         self._previous = Prompt((), {})
         self._calls: Sequence[ToolCall] = ()
         """The latest calls of the model, which were its response to `_previous`."""
+        self._tools_by_call: dict[str, str] = {}
         self._failing: list[bytes] = []
         """The body of the request that failed, once for each retry that is going to fail too."""
 
@@ -129,13 +143,14 @@ class ModelServer:
             return api.overloaded
         self._responses += 1
         reply = Reply(f"{self._name}_{self._responses}", content)
+        self._tools_by_call |= {call.call_id: call.tool for call in reply.calls}
         if any(call.tool in _functions(prompt) for call in reply.calls):
             self._previous, self._calls = prompt, reply.calls
         return api.write(reply, body, request.url)
 
     def _request(self, prompt: Prompt) -> Request:
         output = None
-        if (name := _output_tool(prompt)) is not None:
+        if (name := _output_tool(prompt) or self._last_resort(prompt)) is not None:
             output = OfferedTool(name, dict(prompt.tools[name]).copy)
         elif prompt.schema is not None:
             output = OfferedTool("", dict(prompt.schema).copy)
@@ -145,6 +160,15 @@ class ModelServer:
             output,
             is_parallel=prompt.is_parallel,
         )
+
+    def _last_resort(self, prompt: Prompt) -> str | None:
+        """Return the tool to call if a call is required and the script has none. Scripts can call it too."""
+        if not prompt.must_call:
+            return None
+        candidates = [name for name in prompt.tools if len(prompt.tools) == 1 or _ENDING_TOOL.fullmatch(name)]
+        # If the agent has run the tool and asks again, another call would only repeat its work.
+        executed = {message.tool or self._tools_by_call.get(message.call_id) for message in prompt.messages}
+        return next((name for name in candidates if name not in executed), None)
 
     def _note_other_tools(self, prompt: Prompt) -> None:
         for kind in prompt.other_tools:
@@ -179,9 +203,9 @@ def _output_tool(prompt: Prompt) -> str | None:
         return known
     if not prompt.must_call or not names:
         return None
+    if len(names) == 1:
+        return names[0] if _DATA_TOOL.fullmatch(names[0]) else None
     # Other frameworks name it after the class of the response. A model that has to call a tool with such a
-    # name, or the only tool, is being asked for data.
+    # name is being asked for data.
     classes = [name for name in names if name[0].isupper()]
-    if len(names) == 1 or 0 < len(classes) < len(names):
-        return (classes or names)[-1]
-    return None
+    return classes[-1] if 0 < len(classes) < len(names) else None
