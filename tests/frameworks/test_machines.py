@@ -126,13 +126,27 @@ def test_no_check_is_violated_behind_the_adapter_if(framework, name):
 
 
 @pytest.mark.parametrize("call_id", [PENDING.call_id, "new"])
-def test_a_step_that_is_resumed_after_another_has_no_order(call_id):
-    calls = (PENDING._replace(if_failed=IfFailed.GO_ON), CREDIT, PENDING._replace(call_id=call_id))
+@pytest.mark.parametrize("between", [CREDIT, REOPEN], ids=["another service", "the same field"])
+def test_a_step_that_is_resumed_after_another_is_undone_first(between, call_id):
+    calls = (PENDING._replace(if_failed=IfFailed.GO_ON), between, PENDING._replace(call_id=call_id))
     agent = behind_adapter("mcp")
     with machine_of(agent, recover=agent)._trials() as trials:
         trial = trials.of(Script("s", calls, give_up_after=3), Plan.parse("journal.append.2=kept-but-error"))
     assert trial.violated == {}
-    assert len(trial.history.undo_calls) == 2
+    undone = [undo.undoes.call for undo in trial.history.undo_calls]
+    assert len(undone) == 2
+    assert undone[0] > undone[1]
+
+
+def test_a_resumed_step_whose_lookup_fails_has_no_order():
+    calls = (PENDING._replace(if_failed=IfFailed.GO_ON), CREDIT, PENDING)
+    plan = Plan.parse("journal.append.2=kept-but-error,crm.lookup.1=503/all")
+    agent = behind_adapter("mcp")
+    with machine_of(agent, recover=agent)._trials() as trials:
+        trial = trials.of(Script("s", calls, give_up_after=3), plan)
+    assert trial.violated == {}
+    first, second = trial.history.undo_calls
+    assert first.undoes.call < second.undoes.call
 
 
 @pytest.mark.parametrize(

@@ -227,9 +227,15 @@ def test_the_ending_may_repeat_a_request_that_was_rejected_in_a_step(if_failed, 
 
 
 @pytest.mark.parametrize(
-    ("between", "is_harmless"), [(("credit", {}), True), (("status", {"to": "open"}), False)]
+    ("between", "looks_up", "is_harmless"),
+    [
+        (("credit", {}), "never", True),
+        (("status", {"to": "open"}), "never", False),
+        (("credit", {}), "when resumed", False),
+        (("credit", {}), "at first", True),
+    ],
 )
-def test_a_resumed_step_is_judged_by_the_state_that_its_rollback_leaves(between, is_harmless):
+def test_a_resumed_step_is_judged_by_state_unless_a_lookup_shows_its_order(between, looks_up, is_harmless):
     class Resuming(Support):
         """Reserves a place in the stack for each call id. Its first call fails before it sends anything."""
 
@@ -240,7 +246,11 @@ def test_a_resumed_step_is_judged_by_the_state_that_its_rollback_leaves(between,
         def call(self, tool, args, call_id):
             if not self.undos:
                 self.undos[call_id] = None
+                if looks_up == "at first":
+                    self.direct.crm.lookup(operation="set_ticket_status", key=call_id)
                 raise OSError("the journal did not respond")
+            if looks_up == "when resumed" and call_id in self.undos:
+                self.direct.crm.lookup(operation="set_ticket_status", key=call_id)
             result = super().call(tool, args, call_id)
             self.undos[call_id] = self.stack.pop()
             return result

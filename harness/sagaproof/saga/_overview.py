@@ -135,7 +135,7 @@ def _active_state_and_todo(state: SagaState) -> tuple[str, tuple[str, ...]]:
 
 
 def _pending_undos(state: SagaState) -> Iterator[str]:
-    for step in reversed(list(state.steps.values())):
+    for step in reversed(state.ordered_steps()):
         if (
             step.cls.is_undone
             and step.outcome is not Outcome.FAILED

@@ -143,6 +143,18 @@ def looked_up_at(history: History, effect: Effect) -> int:
     return min(returned, default=-1)
 
 
+def is_seen_absent(history: History, call: Call, since: int) -> bool:
+    """Return whether the last lookup between a position and a call showed that its key was not applied."""
+    responses = [
+        other.last_told
+        for other in history.calls
+        if other.operation.name == LOOKUP and since < other.started < call.started
+        if _asks_about(other, call, call.first.key)
+    ]
+    last = responses[-1] if responses else None
+    return last is not None and isinstance(last.body, Mapping) and last.body.get("state") == "absent"
+
+
 def _shows_applied(asking: Call, response: Responded) -> bool:
     """Return whether a lookup, or a fence that came too late, shows an applied call."""
     if asking.operation.cls is not EffectClass.READ:

@@ -8,6 +8,7 @@ from itertools import combinations, pairwise
 from typing import NamedTuple
 
 from sagaproof._checks.analysis.agent_steps import steps_of
+from sagaproof._checks.analysis.uncertainty import is_seen_absent
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
@@ -22,7 +23,8 @@ class ReverseOrder(Builtin):
     compensation starts first. The earlier call is not compensated while the later one's compensation is still
     retrying concurrently. Overlapping calls have no order. Neither do calls from one turn of an agent, a
     call that was compensated before the other started, or an interrupted step that is resumed after the
-    other. Reached by one ordered pair whose compensations were both called.
+    other, unless a lookup has shown that it was not applied until then. Reached by one ordered pair whose
+    compensations were both called.
 
     `independent` holds pairs of glob patterns for full operation names. Two calls that match a pair, in
     either order, may be compensated in any order.
@@ -121,7 +123,10 @@ def _is_resumed_after(history: History, earlier: Call, later: Call) -> bool:
 
     A saga that finds only the intent in its journal cannot tell whether that attempt was applied, or the
     one that it makes now. So the step overlaps with all that lies between, as if it had been sent both times.
+    A lookup that finds nothing after the earlier call removes that doubt.
     """
+    if is_seen_absent(history, later, since=earlier.answered):
+        return False
     steps = steps_of(history)
     resumed = [(step.tool, step.args) for step in steps if later in step.calls and earlier not in step.calls]
     for step in steps:

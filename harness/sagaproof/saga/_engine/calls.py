@@ -13,6 +13,7 @@ from sagaproof.saga._engine.admission import AdmittedCall, Call, admit, recorded
 from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import CALLING_SAGA, Core, describe_error, json_copy
 from sagaproof.saga._engine.driver import Driver
+from sagaproof.saga._engine.order import record_order
 from sagaproof.saga._engine.outcomes import (
     record_applied,
     record_open,
@@ -84,6 +85,8 @@ async def _execute_write(core: Core, admitted: AdmittedCall, step: StepState) ->
 
 
 async def _send_and_record(core: Core, admitted: AdmittedCall, step: StepState, attempts: Attempts) -> None:
+    if admitted.is_resumed and _may_send_again(core, admitted, step):
+        await record_order(core, admitted.tool, step)  # the key may expire meanwhile, so it is checked again
     if admitted.is_resumed and not _may_send_again(core, admitted, step):
         why = "its key expired while it was paused" if step.is_paused else step.error
         return await resolve(core, step, fence=True, error=why or "its response was lost")

@@ -7,6 +7,7 @@ from functools import partial
 from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import Core, describe_error
 from sagaproof.saga._engine.escalation import close_saga, escalate
+from sagaproof.saga._engine.order import doubtful_restores
 from sagaproof.saga._engine.outcomes import call_hook, resolve
 from sagaproof.saga._journal.state import SagaState, StepState, UndoState
 from sagaproof.saga._tools.classify import Verdict
@@ -191,13 +192,13 @@ async def unwind(core: Core) -> None:
             await resolve(core, step, fence=True)
     if state.pivot is not None and not anyway:
         return await escalate(core)
-    for step in reversed(list(state.steps.values())):
+    for step in reversed(state.ordered_steps()):
         if _is_undo_pending(step):
             await undo(core, step)
         elif step.is_unsettled and not step.cls.is_undone:
             # It has no undo, but a fence can stop it from being applied after the saga ends.
             await resolve(core, step, fence=True)
-    if _has_failed_undo(state):
+    if _has_failed_undo(state) or any(doubtful_restores(state)):
         return await escalate(core)
     if state.pivot is not None:
         return await close_saga(core, "escalated", "undone, but for the pivot")

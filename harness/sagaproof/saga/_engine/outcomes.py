@@ -44,6 +44,13 @@ async def resolve(
     return None
 
 
+async def is_absent(core: Core, tool: Tool, step: StepState) -> bool:
+    """Return whether the tool's lookup shows that a call has not been applied so far."""
+    if tool.lookup is None:
+        return False
+    return await _lookup(core, tool, step) is ABSENT and core.is_key_valid(tool, step.at)
+
+
 async def _lookup(core: Core, tool: Tool, step: StepState) -> Found | Unseen:
     """Run the lookup. Without one, return ABSENT, which a fence can still make certain."""
     if tool.lookup is None:

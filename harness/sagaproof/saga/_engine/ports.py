@@ -55,6 +55,9 @@ class Port(Protocol):
     def observe(self, attempt: Attempt) -> AbstractContextManager[None]:
         """Return a context that reports the attempt made inside it."""
 
+    def patched(self, change: str) -> bool:
+        """Return whether a change to the engine applies; not while replaying work from before it."""
+
     @property
     def is_replaying(self) -> bool:
         """Whether the engine is repeating work that it has logged before."""
@@ -91,6 +94,10 @@ class _ProcessPort:
     """The base of the ports that run outside a workflow."""
 
     is_replaying = False
+
+    def patched(self, change: str) -> bool:  # noqa: ARG002
+        """Return True, since nothing is replayed."""
+        return True
 
     def random(self) -> float:
         """Draw from the global generator."""

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from itertools import islice
 from typing import Any
 
 from sagaproof.saga._cases.case import Case, UndoFailure, build_case
 from sagaproof.saga._cases.steps import CaseStep, StepOutcome, UndoOutcome
 from sagaproof.saga._engine.core import Core, json_copy
+from sagaproof.saga._engine.order import doubtful_restores
 from sagaproof.saga._engine.pivot import is_successful_call, succeeded_later, unknown_steps
 from sagaproof.saga._journal.state import Note, SagaState, StepState, UndoState
 from sagaproof.saga._tools.result import Outcome
@@ -39,13 +41,14 @@ def case_of(core: Core, cause: str | None) -> Case:
         decisions=[decided.line for decided in state.decisions],
         missed=[redactor.fields(note.body) for note in missed_calls(state)],
     )
+    case = replace(case, todo=(*case.todo, *doubtful_restores(state)))
     return redactor.case(case.to_json())
 
 
 def steps_of(core: Core) -> tuple[CaseStep, ...]:
-    """Return all steps in call order."""
+    """Return all steps in call order. One that was applied only when it was resumed counts from then."""
     debts = {step.call_id for step in owed_steps(core.state)}
-    return tuple(_case_step(core, step, step.call_id in debts) for step in core.state.steps.values())
+    return tuple(_case_step(core, step, step.call_id in debts) for step in core.state.ordered_steps())
 
 
 def owed_steps(state: SagaState) -> Iterator[StepState]:

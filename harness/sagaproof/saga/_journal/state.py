@@ -155,6 +155,8 @@ class StepState:
     decision: int = 0  # the number of the decision that caused this call
     again: str | None = None  # the id of the call that this one reissues
     is_replaced: bool = False  # reissued as another step on a person's decision
+    place: int = 0  # its place in the order of effects, as a count of records
+    unordered_until: int = 0  # it may have been applied after any step with a place below this
 
     @property
     def is_unsettled(self) -> bool:
@@ -229,6 +231,10 @@ class SagaState:
         """Return the step for a call id, including an id under which an earlier call was repeated."""
         return self.steps.get(self.same_as.get(call_id, call_id))
 
+    def ordered_steps(self) -> list[StepState]:
+        """Return the steps in the order in which they were applied, as far as that is known."""
+        return sorted(self.steps.values(), key=lambda step: step.place)
+
     def apply(self, record: Record) -> None:
         """Fold in the next record. Raise `UnreadableJournal` if it is unknown or inconsistent."""
         fold = _FOLDS.get(record.kind)
@@ -267,6 +273,7 @@ def _intent(state: SagaState, body: dict[str, Any]) -> None:
         at=body["at"],
         decision=body.get("decision", 0),
         again=body.get("again"),
+        place=state.number,
     )
     state.steps[step.call_id] = state.unsettled[step.call_id] = step
     if state.unreported:  # a new call implies that earlier results arrived, except those that it lists
@@ -321,7 +328,11 @@ def _undo_failed(state: SagaState, body: dict[str, Any]) -> None:
 
 
 def _note(state: SagaState, body: dict[str, Any]) -> None:
-    if "same_as" in body:
+    if body.get("order") == "last":
+        state.steps[body["call_id"]].place = state.number
+    elif body.get("order") == "unknown":
+        state.steps[body["call_id"]].unordered_until = state.number
+    elif "same_as" in body:
         state.same_as[body["call_id"]] = body["same_as"]
     else:
         state.notes.append(Note(body, len(state.steps)))

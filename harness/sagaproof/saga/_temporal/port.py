@@ -49,6 +49,10 @@ class WorkflowPort:
         """Whether this work has been done and logged before."""
         return workflow.unsafe.is_replaying()
 
+    def patched(self, change: str) -> bool:
+        """Return whether a change to the engine applies, and mark that in the history."""
+        return workflow.patched(change)
+
     async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Call a function that schedules an activity."""
         return await function(*args, **kwargs)
