@@ -102,6 +102,10 @@ class Scripted:
     def do_activity(self, script, **options):
         return workflow.execute_activity("act", script, **options)
 
+    def do_together(self, sizes, **options):
+        # No attempt gets as far as the second entry of its script.
+        return asyncio.gather(*(self.do_activity(["ok", "x" * size], **options) for size in sizes))
+
     def do_local(self, script, **options):
         return workflow.execute_local_activity("act", script, **options)
 

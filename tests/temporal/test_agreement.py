@@ -39,6 +39,10 @@ def act(*script, do="activity", attempts=3, timeout=120, retry=None, **options):
     return step(do, script, start_to_close_timeout=timeout, retry_policy=policy, **options)
 
 
+def together(size):
+    return step("together", [size] * 4, start_to_close_timeout=120)
+
+
 class Case(NamedTuple):
     """The steps of the workflow, the methods of `Session` that its client calls, and its options."""
 
@@ -208,6 +212,11 @@ CASES = {
     ),
     "cancel twice": Case([step("sleep", 600), RECEIVE], "query cancel first_step_done cancel query signal"),
     "terminate": Case([act("hang"), act("ok")], "running terminate"),
+    "commands just below 4 MiB": Case([together(1_040_000)]),
+    "commands just above 4 MiB": Case([act("ok"), together(1_050_000), act("ok")]),
+    "large commands in two tasks": Case([together(600_000), together(600_000)]),
+    "too large for a retry": Case([together(1_050_000)], "", {"retry_policy": {"maximum_attempts": 2}}),
+    "child's commands too large": Case([step("child", [together(1_050_000)])]),
     "local retry": Case([act("fail", "ok", do="local")]),
     "local attempts run out": Case([act("fail", do="local")]),
     "local rejection": Case([act("reject", do="local")]),

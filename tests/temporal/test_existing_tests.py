@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 from temporalio import activity, common, worker, workflow
 from temporalio.api.common.v1 import Payload
-from temporalio.client import Client
+from temporalio.client import Client, WorkflowFailureError
 from temporalio.common import WorkflowIDReusePolicy
 from temporalio.converter import DataConverter, PayloadCodec
-from temporalio.exceptions import ActivityError, WorkflowAlreadyStartedError
+from temporalio.exceptions import ActivityError, TerminatedError, WorkflowAlreadyStartedError
 from temporalio.worker import Worker
 from tests.campaigns import attempt, error_of, explored, problems
 from tests.messages import assert_message, raises_message
@@ -316,6 +316,21 @@ def test_a_message_above_the_size_limit_is_a_usage_error(place):
     assert_message(error, "2 MiB", varying=r"\d+(,\d+)+")
 
 
+@workflow.defn
+class WideUpload:
+    @workflow.run
+    async def run(self) -> None:
+        await execute("reserve")
+        await asyncio.gather(*(execute("charge", "x" * 1_000_000) for _ in range(5)))
+
+
+def test_a_task_above_the_grpc_limit_terminates_the_workflow():
+    with pytest.raises(WorkflowFailureError) as caught:
+        attempt(exploring(WideUpload))
+    assert isinstance(caught.value.cause, TerminatedError)
+    assert_message(caught.value.cause.message, "GrpcMessageTooLarge", varying=r"\d+(,\d+)+")
+
+
 def test_the_arguments_of_a_local_activity_have_no_size_limit():
     assert explored(uploading("local", 2_100_000), "").replayed.claim == "completed"
 
@@ -345,7 +360,7 @@ def test_a_workflow_needs_no_recovery():
 
 SHARED_CLIENT = """
 import pytest, pytest_asyncio
-from temporalio.client import Client
+from temporalio.client import Client, WorkflowFailureError
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 from rentals import MOCKED, Rental, mocks
 from sagaproof import explore

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 from temporalio.bridge import proto
 from temporalio.bridge import worker as bridge
@@ -16,6 +16,9 @@ from sagaproof._drivers.engines.temporal.server.server import Server
 from sagaproof._sandbox.patching import require
 
 T = TypeVar("T")
+
+_GRPC_MESSAGE_MAX: Final = 4 * 2**20
+"""All commands of a workflow task travel in one message. The real server carries out none of a larger one."""
 
 
 class Worker:
@@ -125,12 +128,19 @@ class Worker:
         workflow = self._server.workflows[completion.run_id]
         self._server.allow_one("namespace", self.namespace)
         commands = workflow.tasks.complete(completion)
+        task_size = 0
         for command in commands:
             if command.HasField("schedule_local_activity"):
                 continue  # it stays in the worker, so the server's limit does not apply
             what = f"the command {command.WhichOneof('variant')} of {workflow.start.workflow_type}"
             self._server.check_size(command.ByteSize(), what)
-        if commands:
+            task_size += command.ByteSize()
+        if task_size > _GRPC_MESSAGE_MAX:
+            workflow.terminate(
+                f"GrpcMessageTooLarge: the commands of one workflow task have {task_size:,} bytes, "
+                f"and the limit is {_GRPC_MESSAGE_MAX:,}"
+            )
+        elif commands:
             self._server.count_task()
             workflow.carry_out(list(commands))
         self._server.advance()
