@@ -1,3 +1,5 @@
+import gc
+import logging
 from pathlib import Path
 
 import pytest
@@ -15,3 +17,12 @@ def address():
 def importable_workflows(monkeypatch):
     """Temporal's sandbox imports a workflow's module again, by name."""
     monkeypatch.syspath_prepend(Path(__file__).parents[3])
+
+
+@pytest.fixture
+def no_failed_task_or_leak(caplog):
+    yield
+    gc.collect()
+    records = [*caplog.get_records("call"), *caplog.records]
+    ours = ("sagaproof", "temporalio.activity")
+    assert [one for one in records if one.levelno >= logging.WARNING and not one.name.startswith(ours)] == []

@@ -6,13 +6,15 @@ from contextlib import asynccontextmanager
 
 from temporalio.client import Client
 from temporalio.worker import Worker
-from tests.saga.temporal.shop import ACTIVITIES, SERVICES
-from tests.saga.temporal.workflows import Order, Subscription
+from tests.saga.temporal.shop import ACTIVITIES, SERVICES, echo
+from tests.saga.temporal.workflows import Bulk, Cart, Order, Parent, Subscription
 
 from sagaproof.saga.temporal import decide
 
 # By default a timer takes at least a second.
 FAST_TIMERS = ("--dynamic-config-value", 'history.timerProcessorMaxTimeShift="1ms"')
+
+WORKFLOWS = [Order, Subscription, Cart, Parent, Bulk]
 
 _NUMBERS = itertools.count(1)
 
@@ -20,6 +22,11 @@ _NUMBERS = itertools.count(1)
 async def until(condition):
     while not condition():  # noqa: ASYNC110 - set by other threads and processes
         await asyncio.sleep(0.01)
+
+
+async def until_waiting(handle):
+    while not await handle.query(Cart.is_waiting):  # noqa: ASYNC110 - the server has to be polled
+        await asyncio.sleep(0.05)
 
 
 class Driver:
@@ -31,9 +38,14 @@ class Driver:
 
     async def start(self, turns, *, runtime="saga", args=None, **script):
         self.service.script = {name: list(outcomes) for name, outcomes in script.items()}
-        await self.client.start_workflow(
-            Order.run, args=[runtime, turns, args or {}], id=self.id, task_queue=self.id
-        )
+        await self.start_workflow(Order, runtime, turns, args or {})
+
+    async def start_workflow(self, kind, *args):
+        await self.client.start_workflow(kind.run, args=args, id=self.id, task_queue=self.id)
+
+    async def events(self, kind):
+        history = await self.handle.fetch_history()
+        return [event for event in history.events if event.HasField(f"{kind}_event_attributes")]
 
     async def run(self, turns, **options):
         await self.start(turns, **options)
@@ -58,12 +70,10 @@ class Driver:
 
 
 @asynccontextmanager
-async def driving(address, **options):
+async def driving(address, *, seconds=60, **options):
     """Run a sandboxed worker that evicts the workflow after each task, and so replays it for the next."""
     driver = Driver(await Client.connect(address, identity="test"))
-    options = {"activities": ACTIVITIES, "max_cached_workflows": 0, **options}
-    worker = Worker(
-        driver.client, task_queue=driver.id, workflows=[Order, Subscription], build_id="test", **options
-    )
-    async with worker, asyncio.timeout(60):
+    options = {"activities": [*ACTIVITIES, echo], "max_cached_workflows": 0, **options}
+    worker = Worker(driver.client, task_queue=driver.id, workflows=WORKFLOWS, build_id="test", **options)
+    async with worker, asyncio.timeout(seconds):
         yield driver

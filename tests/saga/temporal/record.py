@@ -5,8 +5,9 @@ import json
 import sys
 from pathlib import Path
 
-from tests.saga.temporal.driver import FAST_TIMERS, driving
+from tests.saga.temporal.driver import FAST_TIMERS, driving, until_waiting
 from tests.saga.temporal.shop import Http
+from tests.saga.temporal.workflows import Bulk, Cart
 from tests.temporal_server import development_server
 
 from sagaproof.saga import Decision, Found, NothingToUndo, PartialEffect
@@ -45,6 +46,32 @@ async def cancelled(order):
     assert (await order.state())["state"] == "compensated"
 
 
+async def closed_early(order):
+    """The workflow fails beside an open saga."""
+    await order.start_workflow(Cart, "gather")
+    await until_waiting(order.handle)
+    await order.handle.signal(Cart.close, "fail")
+    await asyncio.gather(order.handle.result(), return_exceptions=True)
+    assert order.service.names == "charge refund"
+
+
+async def never_finished(order):
+    """The workflow returns on a saga without a block."""
+    await order.start_workflow(Cart, "no block")
+    await order.handle.signal(Cart.close, "return")
+    await order.handle.result()
+    assert order.service.names == "charge desk"
+
+
+async def wide(order):
+    """More reads than the history has room for, should each return as much as it may."""
+    await order.start_workflow(Bulk, [["charge", 1, 0], ["quote", 32, 0]])
+    assert (await order.handle.result())[0]["ok"] == 33
+
+
+STORIES = (completed, compensated, waiting, cancelled, closed_early, never_finished, wide)
+
+
 def without_traces(fields):
     return {name: value for name, value in fields.items() if name != "stackTrace"}
 
@@ -62,7 +89,7 @@ def main(name):
     folder = HISTORIES / name
     folder.mkdir(parents=True)  # fails if it exists: recorded histories are never replaced
     with development_server(*FAST_TIMERS) as address:
-        for story in (completed, compensated, waiting, cancelled):
+        for story in STORIES:
             (folder / f"{story.__name__}.json").write_text(asyncio.run(record(address, story)))
 
 

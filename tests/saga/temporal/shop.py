@@ -103,9 +103,19 @@ def forgetful(*, key: str):
     return serve("forgetful", key)
 
 
+@tool(effect="compensable", undo=lambda step, *, key: serve("shred", (step.call_id, key)), **RETRIES)
+async def file(text: str):
+    return serve("file", len(text))
+
+
+@activity.defn
+async def echo(text: str) -> str:
+    return text
+
+
 def runtime(name, **options):
     return TemporalRuntime(
-        [quote, hold, charge, mail, forgetful],
+        [quote, hold, charge, mail, forgetful, file],
         desk=CallableDesk(lambda case, key: serve("desk", (case, key), 17)),
         desk_retry=TWICE,
         redact=["pin"],

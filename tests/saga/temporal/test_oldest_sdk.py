@@ -23,7 +23,7 @@ def test_oldest_sdk(tmp_path):
     subprocess.run(["uv", "venv", "-q", "--python", sys.executable, tmp_path], check=True)
     subprocess.run(["uv", "pip", "install", "-q", "--python", python, *packages], check=True)
 
-    tests = [HERE / f"test_{name}.py" for name in ("on_server", "usage", "guide")]
+    tests = [HERE / f"test_{name}.py" for name in ("on_server", "closing", "limits", "usage", "guide")]
     options = ["-q", "--tb=short", "-m", "", "--confcutdir", HERE, "-p", "tests.messages"]
     done = subprocess.run(
         [python, "-m", "pytest", *options, *tests],

@@ -1,7 +1,6 @@
 """The runtime on Temporal's development server, sandboxed, and evicted and replayed at every task."""
 
 import asyncio
-import gc
 import logging
 import threading
 from datetime import date
@@ -24,23 +23,9 @@ from sagaproof.saga.temporal import decide
 
 SAGA_ID = r"order:\d+:[\w-]+"
 
-pytestmark = [pytest.mark.integration, pytest.mark.asyncio]
+pytestmark = [pytest.mark.integration, pytest.mark.asyncio, pytest.mark.usefixtures("no_failed_task_or_leak")]
 
 NO, DOWN, BUSY = Http(422), Http(503), Http(429)
-
-
-@pytest.fixture(autouse=True)
-def no_failed_task_or_leak(caplog):
-    yield
-    gc.collect()
-    records = [*caplog.get_records("call"), *caplog.records]
-    ours = ("sagaproof", "temporalio.activity")
-    assert [one for one in records if one.levelno >= logging.WARNING and not one.name.startswith(ours)] == []
-
-
-async def events(order, kind):
-    history = await order.handle.fetch_history()
-    return [event for event in history.events if event.HasField(f"{kind}_event_attributes")]
 
 
 async def assert_cancelled(order):
@@ -78,7 +63,7 @@ async def test_errors_and_hooks_mean_what_they_do_locally(address, turns, script
 async def test_retry_after_becomes_a_timer(address):
     async with driving(address) as order:
         await order.run("mail", mail=[Http(429, retry_after=0.3)])
-        (timer,) = await events(order, "timer_started")
+        (timer,) = await order.events("timer_started")
     assert 300 <= timer.timer_started_event_attributes.start_to_fire_timeout.ToMilliseconds() <= 310
 
 
@@ -146,7 +131,7 @@ async def test_secrets_in_errors_reach_no_failure_log_or_query(address, caplog):
     error.__cause__ = ValueError("hunter2-pw")
     async with driving(address) as order:
         result = await order.run("charge", args={"charge": {"pin": "99887766"}}, charge=[error])
-        (failure,) = await events(order, "activity_task_failed")
+        (failure,) = await order.events("activity_task_failed")
         shown = f"{failure} {result} {await order.state()} {caplog.text}"
     assert result["results"][0].startswith("failed, not applied: Http: 422 wrong")
     assert failure.activity_task_failed_event_attributes.failure.message == "Http (definite)"
@@ -178,7 +163,7 @@ async def test_worker_without_the_activities_has_applied_nothing(address):
 
 @pytest.mark.parametrize(
     ("turn", "text", "calls"),
-    [("raise", "out of stock", "charge refund"), ("continue", "its undos", "charge")],
+    [("raise", "out of stock", "charge refund"), ("continue", "its undos", "charge refund")],
 )
 async def test_leaving_the_block_early(address, turn, text, calls):
     async with driving(address) as order:
@@ -269,7 +254,7 @@ async def test_invalid_decisions_leave_no_trace_in_the_history(address):
             assert text in str(caught.value.cause)
         with raises_message(DecisionRefused, "late:", "an-earlier-run", varying=SAGA_ID):
             await decide(order.client, f"{order.id}:an-earlier-run", Decision.retry(), by="ana")
-        assert await events(order, "workflow_execution_update_accepted") == []
+        assert await order.events("workflow_execution_update_accepted") == []
 
 
 @pytest.mark.parametrize(
@@ -300,7 +285,7 @@ async def test_decision_may_overtake_the_desks_response(address, runtime, decisi
         await until(lambda: order.service.received("desk"))
         saga = order.service.received("desk")[0][0].saga
         deciding = asyncio.create_task(decide(order.client, saga, decision, by="ana"))
-        while not await events(order, "workflow_execution_update_accepted"):  # noqa: ASYNC110
+        while not await order.events("workflow_execution_update_accepted"):  # noqa: ASYNC110
             await asyncio.sleep(0.05)
         go.set()
         await deciding
@@ -342,7 +327,7 @@ async def test_keys_survive_a_reset(address):
         request = ResetWorkflowExecutionRequest(
             namespace="default",
             workflow_execution=WorkflowExecution(workflow_id=order.id),
-            workflow_task_finish_event_id=(await events(order, "workflow_task_completed"))[0].event_id,
+            workflow_task_finish_event_id=(await order.events("workflow_task_completed"))[0].event_id,
             request_id="reset-1",
         )
         await order.client.workflow_service.reset_workflow_execution(request)

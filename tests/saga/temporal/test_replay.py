@@ -9,12 +9,14 @@ from temporalio import workflow
 from temporalio.client import WorkflowHistory
 from temporalio.testing import ActivityEnvironment
 from temporalio.worker import Interceptor, Replayer, WorkflowInboundInterceptor, WorkflowOutboundInterceptor
+from tests.saga.temporal.driver import WORKFLOWS
 from tests.saga.temporal.record import HISTORIES
 from tests.saga.temporal.shop import ACTIVITIES
 from tests.saga.temporal.workflows import Order
 
 from sagaproof.saga._engine import compensation
 
+# Folder 2 is from the engine before its first patches, on the paths that they change.
 each_history = pytest.mark.parametrize(
     "path", sorted(HISTORIES.glob("*/*.json")), ids=lambda path: f"{path.parent.name}/{path.stem}"
 )
@@ -63,7 +65,7 @@ class Spy(Interceptor):
 async def test_history_replays_silently_with_the_same_keys_and_arguments(path, caplog):
     caplog.set_level("DEBUG", "sagaproof")
     history, spy = load(path), Spy()
-    await Replayer(workflows=[Order], interceptors=[spy], build_id="test").replay_workflow(history)
+    await Replayer(workflows=WORKFLOWS, interceptors=[spy], build_id="test").replay_workflow(history)
     assert without_wording(spy.activities) == without_wording(scheduled(history))
     assert caplog.records == []
 

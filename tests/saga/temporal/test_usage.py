@@ -10,6 +10,8 @@ from temporalio.worker.workflow_sandbox import SandboxedWorkflowRunner
 from tests.messages import raises_message
 
 from sagaproof.saga import Decision, SagaMisuse, _temporal
+from sagaproof.saga._temporal.guard import Guard
+from sagaproof.saga._temporal.limits import Limits
 from sagaproof.saga.temporal import TemporalRuntime, decide
 
 ONE_FILE = """
@@ -65,6 +67,12 @@ async def test_runtime_in_the_sandbox_stops_the_worker_from_starting(pytester):
     definition = workflow._Definition.must_from_class(importlib.import_module("one_file").Order)
     with pytest.raises(SagaMisuse, match="imports_passed_through"):
         SandboxedWorkflowRunner().prepare_workflow(definition)
+
+
+@pytest.mark.asyncio
+async def test_sdk_whose_commands_cannot_be_reached_is_refused():
+    with raises_message(SagaMisuse, "Upgrade sagaproof", varying=r"\d+\.\d+\.\w+"):
+        Guard(Limits())  # on an ordinary event loop, which has no commands either
 
 
 def test_missing_sdk(monkeypatch):

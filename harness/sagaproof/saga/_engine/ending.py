@@ -113,6 +113,17 @@ async def finish(core: Core) -> None:
         await run_ending(core, partial(_finish, core))
 
 
+async def hand_over(core: Core, cause: str) -> None:
+    """Escalate the saga with its effects in place, unless it has ended."""
+
+    async def work() -> None:
+        await core.in_flight.drain()
+        await escalate(core, cause)
+
+    if await _acquire_ending(core):
+        await run_ending(core, work)
+
+
 async def resume_ending(core: Core) -> None:
     """Continue an ending that has begun, unless another caller completes it."""
     if await _acquire_ending(core):

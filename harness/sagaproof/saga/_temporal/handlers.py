@@ -4,18 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Self
 
 from temporalio import workflow
 from temporalio.exceptions import ApplicationError
 
+from sagaproof.saga._cases.steps import shortened
 from sagaproof.saga._engine.coordinator import Coordinator
 from sagaproof.saga._engine.core import Core
 from sagaproof.saga._engine.decisions import check_decision
 from sagaproof.saga._overview import overview_of
 from sagaproof.saga._pydantic import BaseModel, ConfigDict, Field
 from sagaproof.saga._temporal import wire
+from sagaproof.saga._temporal.guard import Guard
+from sagaproof.saga._temporal.limits import Limits
 from sagaproof.saga._tools.schema import BadArguments, Schema
 from sagaproof.saga.decision import ChoiceName, Decision, DecisionRefused
 from sagaproof.saga.errors import SagaMisuse
@@ -35,6 +38,10 @@ class Hosted:
         # A journal that is always readable needs only `read`.
         found = overview_of(self.core.config.journal, self.core.state.id, workflow.time(), {})  # type: ignore[arg-type]
         assert found is not None
+        if wire.size_of(found.to_json()) > wire.PAYLOAD_MAX:
+            # Temporal would refuse it, and as the result of a decision it could end the workflow.
+            case = None if found.case is None else wire.without_data(found.case)
+            found = replace(found, case=case, lines=tuple(map(shortened, found.lines)))
         return found.to_json()
 
 
@@ -85,6 +92,8 @@ class Handlers:
 
     def __init__(self) -> None:
         self.sagas: dict[str, Hosted] = {}
+        self.limits = Limits()
+        self.guard = Guard(self.limits)
 
     @classmethod
     def of_this_run(cls) -> Self:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any, Final, TypeVar
 
 from temporalio import workflow
@@ -78,7 +78,7 @@ class WorkflowPort:
         """Run each coroutine as a task, and wait for all."""
         if len(work) < 2:
             return [await coroutine for coroutine in work]
-        tasks = [_start(coroutine) for coroutine in work]
+        tasks = [start_task(coroutine) for coroutine in work]
         await workflow.wait_condition(lambda: all(task.done() for task in tasks))
         raise_most_severe(task.exception() for task in tasks)
         return [task.result() for task in tasks]
@@ -104,7 +104,7 @@ async def uninterrupted(work: Coroutine[Any, Any, T]) -> T:
     An eviction from the worker's cache arrives as a cancellation too, and must not be deferred. From then on
     Temporal's functions, such as `wait_condition`, raise a `BaseException`, which ends the loop.
     """
-    task = _start(work)
+    task = start_task(work)
     cancelled: asyncio.CancelledError | None = None
     while not task.done():
         try:
@@ -117,7 +117,15 @@ async def uninterrupted(work: Coroutine[Any, Any, T]) -> T:
     return result
 
 
-def _start(work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+async def until(condition: Callable[[], bool]) -> None:
+    """Wait for a condition, ignoring cancellations. An eviction ends the wait, as in `uninterrupted`."""
+    while not condition():
+        with suppress(asyncio.CancelledError):
+            await workflow.wait_condition(condition)
+
+
+def start_task(work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    """Start a task that an eviction ends quietly."""
     try:
         workflow.random()  # raises during an eviction; so would create_task, but after scheduling the task
     except BaseException:

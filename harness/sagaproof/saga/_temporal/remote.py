@@ -18,7 +18,7 @@ from sagaproof.saga._cases.case import CallableDesk, Case
 from sagaproof.saga._engine.core import Config
 from sagaproof.saga._engine.pivot import PivotView
 from sagaproof.saga._journal.state import SagaState
-from sagaproof.saga._temporal import wire
+from sagaproof.saga._temporal import limits, wire
 from sagaproof.saga._tools.classify import Verdict
 from sagaproof.saga._tools.schema import BadArguments, Schema
 from sagaproof.saga._tools.serialization import is_plain, is_same
@@ -29,11 +29,16 @@ _CALLBACK_ATTEMPTS: Final = 4
 
 
 class Remote:
-    """Schedules the activities of one saga. `state` must be set once the saga has started."""
+    """Schedules the activities of one saga. `state` must be set once the saga has started.
+
+    `is_out_of_room` is true once a call was not sent because the history is full.
+    """
 
     state: SagaState
 
-    def __init__(self, name: str, timeout_s: float) -> None:
+    def __init__(self, name: str, timeout_s: float, run_limits: limits.Limits) -> None:
+        self.is_out_of_room = False
+        self._limits = run_limits
         self._name = name
         self._timeout = timedelta(seconds=timeout_s)
 
@@ -46,6 +51,10 @@ class Remote:
             before_pivot=None if local.before_pivot is None else partial(self._ask, "before_pivot"),
             approval=partial(self._ask, "approval") if callable(local.approval) else local.approval,
         )
+
+    def close(self) -> None:
+        """Note that the saga will schedule nothing more."""
+        self._limits.forget(self.state.id)
 
     def _tool(self, local: Tool) -> Tool:
         remote = copy.copy(local)
@@ -63,7 +72,9 @@ class Remote:
             elif subject is not None:
                 request["args"] = subject
             activity = wire.tool_activity(self._name, tool, hook)
-            return await self._execute(activity, request, start_within=self._key_time_left(tool, hook, key))
+            demand = _demand_of(tool, hook, request)
+            start_within = self._key_time_left(tool, hook, key)
+            return await self._execute(activity, request, demand, start_within=start_within)
 
         schedule.__name__ = tool.named(hook) or hook
         schedule.__doc__ = getattr(tool, hook).__doc__
@@ -86,18 +97,39 @@ class Remote:
         return min((timedelta(seconds=seconds) for seconds in left if seconds > 0), default=None)
 
     async def _open_case(self, case: Case, key: str) -> Any:
-        return await self._execute(f"{self._name}.desk", {"case": case.to_json(), "key": key})
+        request = {"case": case.to_json(), "key": key}
+        if wire.size_of(request) > wire.PAYLOAD_MAX and workflow.patched(limits.PATCH):
+            request["case"] = wire.without_data(case).to_json()
+        demand = limits.Demand("case", wire.size_of(request), wire.KEPT_MAX)
+        return await self._execute(f"{self._name}.desk", request, demand)
 
     async def _ask(self, callback: str, view: PivotView) -> Any:
-        return await self._execute(f"{self._name}.{callback}", asdict(view), attempts=_CALLBACK_ATTEMPTS)
+        request = asdict(view)
+        demand = limits.Demand("call", wire.size_of(request), wire.KEPT_MAX)
+        return await self._execute(f"{self._name}.{callback}", request, demand, attempts=_CALLBACK_ATTEMPTS)
 
     async def _execute(
-        self, name: str, request: dict[str, Any], *, attempts: int = 1, start_within: timedelta | None = None
+        self,
+        name: str,
+        request: dict[str, Any],
+        demand: limits.Demand,
+        *,
+        attempts: int = 1,
+        start_within: timedelta | None = None,
     ) -> Any:
         """Run an activity. Temporal must not repeat it: only the engine knows when that is safe."""
         if problem := wire.size_problem(request, wire.PAYLOAD_MAX):
             raise wire.classified("NotApplied", f"the input of {name} has {problem}", Verdict.DEFINITE)
+        queued_at = workflow.now()
+        if not await self._limits.admit(demand):
+            self.is_out_of_room = True
+            raise wire.classified("NotApplied", limits.FULL, Verdict.DEFINITE)
+        result: dict[str, Any] = {}
         try:
+            if start_within is not None:
+                start_within -= workflow.now() - queued_at
+                if start_within <= timedelta(0):
+                    raise wire.key_expired()
             result = await workflow.execute_activity(
                 name,
                 request,
@@ -107,7 +139,22 @@ class Remote:
             )
         except ActivityError as failure:
             raise wire.decode_error(failure) from None
+        finally:
+            self._limits.release(demand)
+            if demand.is_write:
+                # Also after a failure, which may have been applied.
+                self._limits.reserve(self.state.id, demand.room(wire.size_of(result)) * demand.repeats)
         return wire.decode_result(result)
+
+
+def _demand_of(tool: Tool, hook: str, request: dict[str, Any]) -> limits.Demand:
+    size = wire.size_of(request)
+    if hook not in {"call", "before"}:
+        return limits.Demand("ending", size, wire.KEPT_MAX)
+    if tool.cls is EffectClass.READ:
+        return limits.Demand("call", size, wire.PAYLOAD_MAX)
+    repeats = len(tool.hooks().keys() & {"undo", "still_stands"})
+    return limits.Demand("call", size, wire.KEPT_MAX, is_write=True, repeats=repeats)
 
 
 class _RequestSchema(Schema):

@@ -91,11 +91,12 @@ class TemporalRuntime:
         """Start a saga in the current workflow, for use with `async with`.
 
         Its calls wait for their approval, and if it is escalated, its ending waits for a person's decision.
+        The workflow does not close while the saga is open: the saga is first undone or escalated.
         """
         if not workflow.in_workflow():
             raise SagaMisuse("TemporalRuntime.start() is called outside a workflow. Call it in @workflow.run")
         handlers = Handlers.of_this_run()
-        remote = Remote(self._name, self._timeout_s)
+        remote = Remote(self._name, self._timeout_s, handlers.limits)
         # Nothing mutable may be shared with other runs, or a replay would differ from the original.
         own = replace(
             self._config, journal=WorkflowJournal(), rate_limits=RateLimits(), rejected_by_desk=set()
@@ -104,7 +105,9 @@ class TemporalRuntime:
         core = run_sync(coordinator.start(handlers.next_id(), goal))
         remote.state = core.state
         hosted = handlers.sagas[core.state.id] = Hosted(coordinator, core)
-        return WorkflowSaga(hosted, self._decision_timeout_s)
+        saga = WorkflowSaga(hosted, remote, handlers.guard, self._decision_timeout_s)
+        handlers.guard.sagas.append(saga)
+        return saga
 
 
 def _is_duration(seconds: object) -> bool:

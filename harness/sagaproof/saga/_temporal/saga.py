@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from types import TracebackType
-from typing import Any, Final
+from typing import Any, Final, Self, TypeVar
 
 from temporalio import workflow
 
@@ -17,11 +19,16 @@ from sagaproof.saga._engine.approval import send_questions
 from sagaproof.saga._engine.core import Core
 from sagaproof.saga._engine.ending import Ending, require_ending
 from sagaproof.saga._engine.escalation import send_case
+from sagaproof.saga._temporal.guard import Guard
 from sagaproof.saga._temporal.handlers import Hosted
-from sagaproof.saga._temporal.port import uninterrupted
-from sagaproof.saga._tools.result import Result
+from sagaproof.saga._temporal.limits import FULL
+from sagaproof.saga._temporal.port import start_task, uninterrupted, until
+from sagaproof.saga._temporal.remote import Remote
+from sagaproof.saga._tools.result import Outcome, Result
 from sagaproof.saga.aio import AsyncSaga
 from sagaproof.saga.errors import SagaMisuse
+
+T = TypeVar("T")
 
 _RESEND_S: Final = 5.0
 _RESEND_MAX_S: Final = 6 * 3600.0
@@ -35,10 +42,19 @@ class WorkflowSaga(AsyncSaga):
     did not wait for it could overtake it.
     """
 
-    def __init__(self, hosted: Hosted, decision_timeout_s: float | None) -> None:
+    def __init__(
+        self, hosted: Hosted, remote: Remote, guard: Guard, decision_timeout_s: float | None
+    ) -> None:
         super().__init__(hosted.core)
         self._hosted = hosted
+        self._remote = remote
+        self._guard = guard
         self._decision_timeout_s = decision_timeout_s
+        self._block: asyncio.Task[Any] | None = None
+        """The task that has entered `async with`."""
+        self._turns = 0
+        self._is_ending = False
+        self._is_abandoned = False
 
     async def call(
         self, tool: str, args: Mapping[str, Any] | None = None, call_id: str | None = None
@@ -54,20 +70,40 @@ class WorkflowSaga(AsyncSaga):
             replace(call, call_id=core.next_call_id()) if call.call_id is None else call for call in calls
         ]
         decisions = len(core.state.decisions)
-        results = await uninterrupted(engine.call_all(core, named))
+        results = await self._turn(partial(engine.call_all, core, named))
         for index, call in enumerate(named):
             while results[index].waits and await self._await_approval(decisions):
                 decisions = len(core.state.decisions)
-                results[index] = await uninterrupted(engine.call(core, call))
+                results[index] = await self._turn(partial(engine.call, core, call))
         return results
+
+    async def _turn(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+        self._stop_if_closing()
+        self._turns += 1
+        try:
+            results = await uninterrupted(work())
+        finally:
+            self._turns -= 1
+        self._stop_if_closing()  # the calls are being undone, so the caller must not act on their results
+        if self._remote.is_out_of_room and not self._is_ending:
+            await self.give_up(FULL)
+        return results
+
+    def _stop_if_closing(self) -> None:
+        if self._guard.is_closing:
+            raise asyncio.CancelledError("the workflow is closing")
 
     async def give_up(self, cause: BaseException | str | None = None) -> Ending:
         """Undo the applied calls, or escalate and wait for a person."""
-        return await uninterrupted(self._end(lambda: ending.give_up(self._core, cause)))
+        return await self._request_end(lambda: ending.give_up(self._core, cause))
 
     async def finish(self) -> Ending:
         """Complete the saga, or escalate and wait for a person."""
-        return await uninterrupted(self._end(lambda: ending.finish(self._core)))
+        return await self._request_end(lambda: ending.finish(self._core))
+
+    async def __aenter__(self) -> Self:
+        self._block = asyncio.current_task()
+        return self
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
@@ -78,6 +114,42 @@ class WorkflowSaga(AsyncSaga):
             )
         await super().__aexit__(kind, error, trace)
 
+    @property
+    def is_open(self) -> bool:
+        """Whether it may have written, and the workflow does not have its ending yet."""
+        if self._hosted.has_returned:
+            return False
+        return any(step.outcome is not Outcome.FAILED for step in self._core.state.steps.values())
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether it is neither making calls nor ending."""
+        return not self._turns and not self._is_ending
+
+    def abandon(self, cause: str, *, may_be_done: bool = False) -> None:
+        """End the saga on behalf of the guard. `may_be_done` means that the workflow reports a success."""
+        if self._is_ending:
+            return
+        self._is_ending = self._is_abandoned = True
+        begin = partial(ending.give_up, self._core, cause)
+        if self._block is not None:
+            self._block.cancel(cause)
+        elif may_be_done and self.is_open:
+            # Perhaps only `finish()` is missing, and the workflow's result relies on the effects.
+            # An undo would make that result false, and a wait for a decision would withhold it.
+            begin = partial(ending.hand_over, self._core, cause)
+            self._decision_timeout_s = 0
+        if self.is_open:
+            self._core.log_error(cause)
+        start_task(self._end(begin))
+
+    async def _request_end(self, begin: Callable[[], Coroutine[Any, Any, None]]) -> Ending:
+        if self._is_abandoned:
+            await until(lambda: self._hosted.has_returned)
+            return require_ending(self._core)
+        self._is_ending = True
+        return await uninterrupted(self._end(begin))
+
     async def _end(self, begin: Callable[[], Coroutine[Any, Any, None]]) -> Ending:
         hosted, state = self._hosted, self._core.state
         await begin()
@@ -86,6 +158,7 @@ class WorkflowSaga(AsyncSaga):
                 await workflow.wait_condition(lambda: not hosted.updates)
             elif state.case is None or state.settled or not await self._await_decision():
                 hosted.has_returned = True
+        self._remote.close()
         return require_ending(self._core)
 
     async def _await_decision(self) -> bool:

@@ -6,10 +6,12 @@ All of it is stored in the histories of open workflows. See CONTRIBUTING.md befo
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from typing import Any, Final
 
 from temporalio import exceptions
 
+from sagaproof.saga._cases.case import Case
 from sagaproof.saga._text import encodable
 from sagaproof.saga._tools.classify import Classified, Verdict
 from sagaproof.saga._tools.serialization import SerializedResponse, holds_secret, serialize_response
@@ -35,10 +37,22 @@ def tool_activity(runtime: str, tool: Tool, hook: str) -> str:
     return f"{runtime}.{tool.name}.{hook}"
 
 
+def size_of(value: object) -> int:
+    """Return the bytes that a JSON value takes in a payload."""
+    return len(json.dumps(value))
+
+
 def size_problem(value: object, limit: int) -> str | None:
     """Describe a JSON value that exceeds `limit` bytes; None if it fits."""
-    size = len(json.dumps(value))
+    size = size_of(value)
     return f"{size} bytes of JSON, and the limit on Temporal is {limit}" if size > limit else None
+
+
+def without_data(case: Case) -> Case:
+    """Shorten a case that would not fit into a payload. Its references, keys and instructions remain."""
+    steps = tuple(replace(step, args={}, before=None, answer=None) for step in case.steps)
+    note = "The arguments and responses are too large for a case. They are in the workflow's history."
+    return replace(case, steps=steps, notes=(*case.notes, note))
 
 
 def encode_result(tool: Tool, hook: str, result: object) -> dict[str, Any]:
@@ -110,14 +124,18 @@ def decode_error(failure: exceptions.ActivityError) -> Classified:
         return _rebuild(cause.details[0])
     if isinstance(cause, exceptions.TimeoutError):
         if cause.type is exceptions.TimeoutType.SCHEDULE_TO_START:
-            return classified(
-                "ActivityTimeout", "no worker started it before its idempotency key expired", Verdict.DEFINITE
-            )
+            return key_expired()
         return classified("ActivityTimeout", "its worker has died or is still running it", Verdict.AMBIGUOUS)
     if isinstance(cause, exceptions.ApplicationError) and _is_unregistered(cause, failure.activity_type):
         text = f"the worker has no {failure.activity_type}. Pass it activities=runtime.activities"
         return classified("ActivityError", text, Verdict.TRANSIENT)
     return classified("ActivityError", str(cause or failure), Verdict.AMBIGUOUS)
+
+
+def key_expired() -> Classified:
+    """Return the error of an activity that was not started in time."""
+    text = "no worker started it before its idempotency key expired"
+    return classified("ActivityTimeout", text, Verdict.DEFINITE)
 
 
 def classified(name: str, text: str, verdict: Verdict, *bases: type[Exception]) -> Classified:
