@@ -10,8 +10,10 @@ import threading
 from collections.abc import Iterator
 from typing import Any
 
+import aiohttp
 import httpx
 import pytest
+import requests
 from tests.messages import raises_message
 
 from sagaproof._intercept.network_guard import Leak, LeakGuard
@@ -213,3 +215,58 @@ def test_these_are_loopback(host: str) -> None:
 )
 def test_these_are_not_loopback(host: str) -> None:
     assert not is_loopback(normal(host))
+
+
+# Proxies ------------------------------------------------------------------------------------------------
+
+
+def through_requests(url, proxy):
+    requests.post(url, proxies={"http": proxy, "https": proxy}, timeout=5)
+
+
+def through_httpx(url, proxy):
+    with httpx.Client(proxy=proxy, trust_env=False) as client:
+        client.post(url)
+
+
+def through_aiohttp(url, proxy):
+    async def post():
+        async with aiohttp.ClientSession() as session:
+            await session.post(url, proxy=proxy, data=b"body")
+
+    asyncio.run(post())
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+@pytest.mark.parametrize("post", [through_requests, through_httpx, through_aiohttp])
+def test_a_request_to_a_loopback_proxy_is_judged_by_its_destination(listener, post, scheme):
+    errors = (OSError, httpx.TransportError, aiohttp.ClientError)
+    with LeakGuard(is_outer=True) as guard, pytest.raises(errors):
+        post(f"{scheme}://shop.test/charges", f"http://127.0.0.1:{listener.getsockname()[1]}")
+    assert {leak.host for leak in guard.leaks} == {"shop.test"}
+    with listener.accept()[0] as connection:
+        connection.settimeout(5)
+        assert connection.recv(1000) == b""
+
+
+@pytest.mark.parametrize(
+    ("data", "blocked"),
+    [
+        (b"POST http://user:word@shop.test:8080/a?b=c HTTP/1.1\r\n", ("shop.test", 8080)),
+        (b"CONNECT [2001:db8::1]:443 HTTP/1.0\r\n", ("2001:db8::1", 443)),
+        (b"\x05\x01\x00\x03\x09shop.test\x01\xbb", ("shop.test", 443)),
+        (b"\x05\x01\x00\x01\xc0\x00\x02\x07\x00\x50", (OUTSIDE, 80)),
+        (b"POST http://localhost:8000/charges HTTP/1.1\r\n", None),
+        (b"CONNECT allowed.test:443 HTTP/1.1\r\n", None),
+        (b"POST /redirect?to=http://shop.test/ HTTP/1.1\r\n", None),
+        (b'CONNECT {"verbose":false}\r\n', None),
+    ],
+)
+def test_only_a_proxy_request_for_an_outside_host_is_blocked(data, blocked):
+    sender, receiver = socket.socketpair()
+    with sender, receiver, LeakGuard(allow_hosts=["allowed.test"]) as guard:
+        with contextlib.suppress(LeakError):
+            sender.sendall(data)
+        sender.close()
+        assert receiver.recv(1000) == (b"" if blocked else data)
+    assert [leak[:2] for leak in guard.leaks] == ([blocked] if blocked else [])

@@ -1,24 +1,27 @@
 """The leak guard: while a world is active, no connection leaves it unnoticed.
 
-It watches connections and name resolution of this process by an audit hook. What it does not see: code
-that opens sockets without CPython's socket module (native clients, uvloop), and child processes.
+It watches connections and name resolution of this process by an audit hook, and reads the destination of a
+request that is sent to a proxy. What it does not see: code that opens sockets without CPython's socket module
+(native clients, uvloop), and child processes.
 """
 
 from __future__ import annotations
 
 import errno
 import socket
-from collections.abc import Collection, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+import ssl
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from fnmatch import fnmatchcase
 from types import MappingProxyType
 from typing import Any, Final, NamedTuple, Self
 from unittest import mock
 
 from sagaproof._intercept.forwarding import refuse_remote
-from sagaproof._intercept.socket_addresses import WATCHED, is_loopback, normal
+from sagaproof._intercept.socket_addresses import WATCHED, Target, is_loopback, normal, proxied_target
 from sagaproof._sandbox.audit_hook import listen
 from sagaproof._sandbox.call_sites import caller_site
+from sagaproof._sandbox.patching import Around, patched_type
 from sagaproof.errors import LeakError, UsageError
 
 
@@ -72,6 +75,7 @@ class LeakGuard:
         self._own_names: frozenset[str] = frozenset()
         self._resolve = socket.getaddrinfo
         self._patch = mock.patch.object(socket, "getaddrinfo", self._resolve_and_remember)
+        self._stack = ExitStack()
 
     def __enter__(self) -> Self:
         if not all(guard.is_outer for guard in _active):
@@ -85,17 +89,22 @@ class LeakGuard:
             self._resolve = socket.getaddrinfo
             self._patch.start()
         listen(WATCHED, _watch)
+        sends: dict[str, Around] = {"send": _send, "sendall": _send}
+        if hasattr(socket.SocketType, "sendmsg"):  # not on Windows
+            sends["sendmsg"] = _send_buffers
+        self._stack.enter_context(patched_type(socket.SocketType, sends))
+        self._stack.enter_context(patched_type(ssl.SSLSocket, {"send": _send}))  # to a proxy that has TLS
         _active.append(self)
         return self
 
     def __exit__(self, *exc: object) -> None:
         _active[:] = [guard for guard in _active if guard is not self]
+        self._stack.close()
         if self._allowed:
             self._patch.stop()
 
-    def watch(self, event: str, args: tuple[Any, ...]) -> None:
-        """Judge one of the `WATCHED` audit events; raises `LeakError` if it leaves the world."""
-        target = WATCHED[event](args)
+    def watch(self, target: Target | None) -> None:
+        """Judge a destination; raises `LeakError` if it is outside the world."""
         if target is not None and target.host not in self._own_names:
             refuse_remote(target.host)
         if target is None or self._stays(target.host):
@@ -166,4 +175,18 @@ def _error(leak: Leak, advice: str) -> LeakError:
 
 def _watch(event: str, args: tuple[Any, ...]) -> None:
     if _active:
-        _active[-1].watch(event, args)
+        _active[-1].watch(WATCHED[event](args))
+
+
+def _send(original: Callable[..., Any], connection: object, data: Any, /, *args: Any, **kwargs: Any) -> Any:
+    """Judge a request to a proxy by its destination. A proxy on loopback would forward it anywhere."""
+    if _active:
+        _active[-1].watch(proxied_target(data))
+    return original(connection, data, *args, **kwargs)
+
+
+def _send_buffers(original: Callable[..., Any], connection: object, buffers: Any, /, *args: Any) -> Any:
+    buffers = list(buffers)  # asyncio passes an iterator
+    if _active and buffers:
+        _active[-1].watch(proxied_target(buffers[0]))
+    return original(connection, buffers, *args)

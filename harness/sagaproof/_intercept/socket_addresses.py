@@ -1,13 +1,22 @@
-"""Read the address in an audit event of the socket module, and tell whether it is local."""
+"""Read the address in a socket's audit event or in a request to a proxy, and tell whether it is local."""
 
 from __future__ import annotations
 
+import re
 import socket
 from collections.abc import Callable, Mapping
 from ipaddress import IPv6Address, ip_address
 from typing import Any, Final, NamedTuple, TypeAlias
 
 Args: TypeAlias = tuple[Any, ...]
+
+_TO_HTTP_PROXY: Final = re.compile(
+    rb"(?:CONNECT |[A-Z]+ https?://(?:[^/@ ]*@)?)(?:\[([^] ]+)\]|([^/?: ]+))(?::(\d+))?\S* HTTP/1"
+)
+"""The request line of a tunnel, or one with an absolute URL (RFC 9112, 3.2)."""
+
+_TO_SOCKS_PROXY: Final = re.compile(rb"\x05\x01\x00(?:\x01(.{4})|\x04(.{16})|\x03.([\w.-]+))(..)", re.DOTALL)
+"""The request to connect to an IPv4 address, an IPv6 address or a name (RFC 1928, 4)."""
 
 
 class Target(NamedTuple):
@@ -34,6 +43,18 @@ def is_loopback(host: str) -> bool:
     if isinstance(address, IPv6Address) and address.ipv4_mapped is not None:
         address = address.ipv4_mapped
     return address.is_loopback or address.is_unspecified
+
+
+def proxied_target(data: object) -> Target | None:
+    """Return the destination of a request to a proxy, if that is what these bytes are."""
+    if not isinstance(data, bytes | bytearray) and not (isinstance(data, memoryview) and data.contiguous):
+        return None
+    if found := _TO_HTTP_PROXY.match(data):
+        return Target(normal(found[1] or found[2]), int(found[3]) if found[3] else None)
+    if found := _TO_SOCKS_PROXY.fullmatch(data):
+        host = found[3] or ip_address(bytes(found[1] or found[2]))
+        return Target(normal(host), int.from_bytes(found[4]))
+    return None
 
 
 def _of_address(args: Args) -> Target | None:
