@@ -21,7 +21,7 @@ def committers():
     """Yield a list that gets, for each commit, the innermost function of this file."""
     names = []
 
-    def on_commit(_):
+    def on_commit():
         names.append([frame.name for frame in traceback.extract_stack() if frame.filename == __file__][-2])
 
     with watching_commits(on_commit):
@@ -46,21 +46,15 @@ def test_only_commits_that_wrote_rows_are_reported(shop):
     assert names == ["run"]
 
 
-def test_the_tables_of_an_open_transaction_are_known(shop):
-    with watching_commits(lambda _: None) as uncommitted:
-        with shop.transaction() as execute:
-            execute(TAKE)
-            assert uncommitted() == {"products"}
-        assert uncommitted() == set()
-
-
 @pytest.mark.parametrize("shop", ["sqlite3"], indirect=True)
 def test_a_block_that_rolls_back_leaves_nothing_for_the_next_connection(shop):
-    with watching_commits(lambda _: None) as uncommitted:
+    with committers() as names:
         with suppress(KeyError), shop.transaction() as execute:
             execute(TAKE)
             raise KeyError
-        assert uncommitted() == set()
+        with shop.transaction():
+            pass
+    assert names == []
 
 
 def test_an_async_commit_is_reported_in_its_task(async_shop):
@@ -90,19 +84,17 @@ def test_the_commit_of_a_joined_session_is_reported(sqlite_file, mode):
     assert names == ["take"]
 
 
-def test_a_commit_names_its_error_and_a_campaign_does_not_end_the_watch(sqlite_file):
+def test_a_campaign_does_not_end_the_watch(sqlite_file):
     def take():
         with closing(sqlite3.connect(sqlite_file, isolation_level=None)) as connection:
             connection.execute(TAKE)
 
-    found = []
-    with watching_commits(found.append):
+    with committers() as found:
         take()
         campaign = explored(explore(systems=[database()], faults=0)(take))
         found.clear()
         take()
     assert len(campaign.baseline.commits) == len(found) == 1
-    assert found == [sqlite3.OperationalError]
 
 
 @pytest.mark.integration
@@ -129,7 +121,7 @@ def test_django_reports_the_outermost_block_of_the_application_and_writes_outsid
         @pytest.mark.parametrize("fixture", ["db", "own_block", "transactional_db"])
         def test_it(request, django_db_setup, fixture):
             found = []
-            with watching_commits(found.append):
+            with watching_commits(lambda: found.append(True)):
                 request.getfixturevalue(fixture)
                 Group.objects.create(name="alone")
                 assert len(found) == 1

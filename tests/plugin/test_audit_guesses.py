@@ -259,7 +259,7 @@ def test_an_eager_task_is_not_inside_the_transaction_that_enqueues_it(example):
 def test_a_database_that_cannot_be_declared_is_left_out(example):
     project = with_database(
         example,
-        "db.execute('CREATE TEMP TABLE t (x)')\nwith db: db.execute('INSERT INTO t VALUES (1)'); ship()",
+        f"{IN_TRANSACTION}\ndb.execute('INSERT INTO orders VALUES (2)')  # never committed",
     )
     project.run("--saga-audit", "-v").came_to(0, passed=2).prints_line(
         "gap:", "database", "left out", varying=r"(?<=because ).*"

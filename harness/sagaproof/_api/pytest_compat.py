@@ -8,14 +8,16 @@ from __future__ import annotations
 import asyncio
 import inspect
 import shutil
+import sys
 import unittest
 import warnings
 from collections.abc import Callable, Collection, Generator, Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from functools import partial, wraps
 from importlib import import_module
 from types import MethodType
 from typing import Any, Final
+from unittest import mock
 
 import pytest
 
@@ -53,6 +55,23 @@ def capture_disabled(config: pytest.Config) -> AbstractContextManager[None]:
     """Return a context in which output reaches the terminal although a test is running."""
     capture = config.pluginmanager.get_plugin("capturemanager")
     return nullcontext() if capture is None else require(capture, "global_and_fixture_disabled")()
+
+
+@contextmanager
+def without_coverage(config: pytest.Config) -> Iterator[None]:
+    """Pause the measurement of pytest-cov or of `coverage run`."""
+    controller = getattr(config.pluginmanager.get_plugin("_cov"), "cov_controller", None)
+    coverage = sys.modules.get("coverage")
+    with ExitStack() as stack:
+        if controller is not None and getattr(controller, "started", True):
+            controller.pause()
+            stack.callback(controller.resume)
+            # A test with the marker `no_cover` would resume it.
+            stack.enter_context(mock.patch.multiple(controller, pause=lambda: None, resume=lambda: None))
+        if coverage is not None and (measurement := coverage.Coverage.current()) is not None:
+            measurement.stop()
+            stack.callback(measurement.start)
+        yield
 
 
 def fixture_caller_name() -> str:

@@ -6,13 +6,10 @@ import linecache
 import shlex
 from collections.abc import Collection
 from dataclasses import replace
-from typing import NamedTuple
-
-import pytest
+from typing import Final, NamedTuple
 
 from sagaproof._api.campaigns import run_campaign
 from sagaproof._api.explored_test import Exploration, parse_arguments
-from sagaproof._api.pytest_compat import PlainRuns
 from sagaproof._api.subjects import subject_of_test, systems_of_test
 from sagaproof._audit.call_sites import Site, sites_of
 from sagaproof._audit.results import Obstacle, TestResult
@@ -20,6 +17,8 @@ from sagaproof._drivers.existing_test import described
 from sagaproof._inference.inference import Inference
 from sagaproof._inference.reactions import Place
 from sagaproof._inference.recorder import OutOfTime, Recorder
+from sagaproof._inference.recording import Recording
+from sagaproof._inference.repeated_test import RepeatedTest
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.plan import Plan
 from sagaproof._plugin.scan import relative_nodeid
@@ -30,9 +29,12 @@ from sagaproof._report.problems import new_problems
 from sagaproof._report.schema import ProblemPart, Report, ScenarioPart
 from sagaproof._report.text.messages import gap_names, notice_messages
 from sagaproof._report.text.trace import replay_lines
+from sagaproof._run.environment import STOPPED_RUNS
 from sagaproof._sandbox import real_time
 from sagaproof._search.campaign import Campaign
 from sagaproof.errors import SagaproofError
+
+_SLOWDOWN_MAX: Final = 5
 
 
 class Explored(NamedTuple):
@@ -44,18 +46,18 @@ class Explored(NamedTuple):
 
 
 def explore_test(
-    item: pytest.Function,
+    test: RepeatedTest,
     session: PytestSession,
     loaded_modules: frozenset[str],
     deadline: float,
     helpers: Collection[Place] = (),
 ) -> Explored:
-    """Explore a test until a time on the monotonic clock. Only an interrupt is raised.
+    """Explore a test until a time on the monotonic clock. Nothing is raised, not even an interrupt.
 
     `helpers` are the lines that write on behalf of several others.
     """
     result: TestResult = {
-        "nodeid": relative_nodeid(item.config, item.nodeid),
+        "nodeid": relative_nodeid(test.item.config, test.item.nodeid),
         "sites": [],
         "is_explored": False,
         "runs": 0,
@@ -63,75 +65,89 @@ def explore_test(
         "problems": [],
         "known": 0,
         "accepted": [],
+        "stopped": [],
         "messages": [],
         "gaps": [],
         "warnings": [],
         "trace": [],
         "whole": "",
     }
+    sites: frozenset[Site] = frozenset()
     try:
-        recording = Recorder(item, loaded_modules, deadline).record(happy_path_only=True)
-        if failures := recording.failures_of_test():
-            result["reason"] = f"it tests a failure: {failures[0]}"
-            return Explored(result, frozenset(), Obstacle.ONLY_FAILURES)
-        inference = Inference(recording)
-        is_explored = _explore(item, inference, session, deadline, result, helpers)
-        if not is_explored and inference.tables is not None and real_time.monotonic() < deadline:
-            result["messages"].append(f"gap: its database is left out, because {result['reason']}")
-            result["gaps"].append("database writes")
-            inference = Inference(recording, with_database=False)
-            is_explored = _explore(item, inference, session, deadline, result, helpers)
-        if is_explored:
-            result["is_explored"] = True
-            return Explored(result, sites_of(inference.saga.writes), Obstacle.OUTSIDE_SAGA)
-        if real_time.monotonic() > deadline:
-            return Explored(result, frozenset(), Obstacle.TIME)
+        with test.contained():
+            recording = Recorder(test, loaded_modules, deadline).record(happy_path_only=True)
+            obstacle = _explore_recording(test, recording, session, deadline, result, helpers)
+        if result["is_explored"]:
+            sites = sites_of(recording.saga.writes)
     except KeyboardInterrupt:
-        raise
+        obstacle = Obstacle.INTERRUPTED
     except SagaproofError as error:
         result["reason"] = error.what
-        if isinstance(error, OutOfTime):
-            return Explored(result, frozenset(), Obstacle.TIME)
+        obstacle = Obstacle.TIME if isinstance(error, OutOfTime) else Obstacle.ERROR
     except BaseException as error:  # noqa: BLE001  # one test must not stop the audit, whatever it raises
         result["reason"] = described(error)
-    return Explored(result, frozenset(), Obstacle.ERROR)
+        obstacle = Obstacle.ERROR
+    if test.error is not None:  # whatever else went wrong is its consequence
+        result["reason"] = test.error.what
+    result["runs"], result["stopped"] = test.count, test.attempts
+    return Explored(result, sites, obstacle)
 
 
-def _explore(  # noqa: PLR0917
-    item: pytest.Function,
-    inference: Inference,
+def _explore_recording(  # noqa: PLR0917
+    test: RepeatedTest,
+    recording: Recording,
     session: PytestSession,
     deadline: float,
     result: TestResult,
     helpers: Collection[Place],
-) -> bool:
-    """Run a campaign and fill in the result. Return whether any fault was tried."""
-    try:
-        campaign = _run_campaign(item, inference, session, deadline)
-    except SagaproofError as error:
-        result["reason"] = error.what
-        return False
-    if campaign.was_interrupted:
-        raise KeyboardInterrupt
-    return _conclude(campaign, inference, session, result, helpers)
+) -> Obstacle:
+    """Fill in the result, and return the obstacle for the sites that were not explored."""
+    if failures := recording.failures_of_test():
+        result["reason"] = f"it tests a failure: {failures[0]}"
+        return Obstacle.ONLY_FAILURES
+
+    def explore(inference: Inference) -> bool:
+        try:
+            campaign = _run_campaign(test, inference, session, deadline, has_blocked=recording.has_blocked)
+        except SagaproofError as error:
+            result["reason"] = error.what
+            return False
+        if campaign.was_interrupted:
+            raise KeyboardInterrupt
+        return _conclude(campaign, inference, session, result, helpers, runs=test.count)
+
+    inference, database_error = Inference(recording), recording.database_error
+    result["is_explored"] = explore(inference)
+    if not result["is_explored"] and inference.tables is not None and real_time.monotonic() < deadline:
+        database_error = result["reason"]
+        result["is_explored"] = explore(Inference(recording, with_database=False))
+    if database_error:
+        result["messages"].insert(0, f"gap: its database is left out, because {database_error}")
+        result["gaps"].append("database writes")
+    if result["is_explored"]:
+        return Obstacle.OUTSIDE_SAGA
+    return Obstacle.TIME if real_time.monotonic() > deadline else Obstacle.ERROR
 
 
 def _run_campaign(
-    item: pytest.Function, inference: Inference, session: PytestSession, deadline: float
+    test: RepeatedTest, inference: Inference, session: PytestSession, deadline: float, *, has_blocked: bool
 ) -> Campaign:
-    options, runs = session.options, PlainRuns(item)
-    arguments = parse_arguments(inference.arguments(), inference.options(), item.nodeid)
-    exploration = Exploration(body=runs.body, **arguments)
+    options, nodeid = session.options, test.item.nodeid
+    arguments = parse_arguments(inference.arguments(), inference.options(), nodeid)
+    exploration = Exploration(body=test.body, **arguments)
     settings = options.settings_for(exploration)
     if deadline != float("inf"):
         settings = replace(settings, seconds_max=max(deadline - real_time.monotonic(), 1.0))
+    if has_blocked:  # the recording has waited for the whole limit, and the same runs will block again
+        limit_s = min(settings.limits.real_s_max, max(1.0, _SLOWDOWN_MAX * (test.first_s or 0.0)))
+        settings = replace(settings, limits=replace(settings.limits, real_s_max=limit_s))
     # The runs need the fixtures of this process.
     settings = replace(settings, executor="", workers=1)
     world = WorldHandle(systems_of_test(exploration, options.project))
     try:
         # Only loopback may be reached, whatever the project allows its explored tests.
         project = options.project.model_copy(update={"allow_hosts": (), "hosts": {}})
-        subject = subject_of_test(exploration, item.nodeid, {}, world, project, runs=runs)
+        subject = subject_of_test(exploration, nodeid, {}, world, project, runs=test)
         return run_campaign(subject, settings, options.selection, world=world)
     finally:
         world.close()
@@ -143,17 +159,21 @@ def _conclude(
     session: PytestSession,
     result: TestResult,
     helpers: Collection[Place],
+    *,
+    runs: int,
 ) -> bool:
-    """Fill in the result and publish the report. Return whether any fault was tried."""
+    """Fill in the result and publish the report. Return whether any run with a fault was judged."""
     report = session.report_of(campaign)
     part = report.scenarios[0]
-    result["runs"] = part.runs
     result["reason"] = next(iter((*part.errors, *part.incomplete)), "").partition("\n")[0]
     if wrong := next((finding for finding in part.findings if not finding.plan), None):
         # The test passes, so the guesses are more likely to be wrong than the code.
         result["reason"] = f"the inferred declarations do not fit its fault-free run: {wrong.says}"
         return False
-    if part.replayed is None and not any(level.run for level in campaign.levels if level.k > 0):
+    if part.replayed is None and not any(cell.runs for cell in campaign.cells.values()):
+        return False
+    if campaign.replayed is not None and campaign.replayed.is_aborted:
+        result["reason"] = "the run was stopped"
         return False
     if part.replayed is not None and part.errors:
         return False
@@ -161,7 +181,7 @@ def _conclude(
         result["reason"] = f"its time ran out, so {len(inference.unrecorded)} of its faults were not tried"
     problems = tuple(_with_guesses(problem, part, inference, result["nodeid"]) for problem in part.problems)
     problems = tuple(_at_callers(problem, inference, helpers) for problem in problems)
-    part = part.model_copy(update={"problems": problems})
+    part = part.model_copy(update={"problems": problems, "runs": runs})
     report = report.model_copy(update={"scenarios": (part,)})
     new = new_problems(part)
     result["problems"] = [problem.model_dump_json() for problem in new]
@@ -169,7 +189,7 @@ def _conclude(
     result["accepted"] = list(inference.accepted_failures())
     messages = notice_messages(part, verbose=True)
     result["messages"] += map(str, messages)
-    result["gaps"] += gap_names(part)
+    result["gaps"] += [name for name in gap_names(part) if name != STOPPED_RUNS]  # each is named
     result["warnings"] = [message.text for message in messages if message.kind == "warning"]
     result["trace"] = [] if part.replayed is None or new else replay_lines(part.replayed)
     result["whole"] = _publish(report, session)

@@ -16,9 +16,10 @@ import pytest
 
 from sagaproof._api.pytest_compat import keeping_session
 from sagaproof._audit.call_sites import CallSites, Site, sites_of
-from sagaproof._audit.exploration import explore_test
+from sagaproof._audit.exploration import Explored, explore_test
 from sagaproof._audit.results import Obstacle, merge, no_results
 from sagaproof._audit.summary import replay_summary, summary_lines
+from sagaproof._inference.repeated_test import RepeatedTest, containment_for
 from sagaproof._inference.write_watcher import WriteWatcher
 from sagaproof._intercept.network_guard import LeakGuard
 from sagaproof._plugin.scan import watched_call
@@ -54,14 +55,19 @@ class Audit:
         self._guard = LeakGuard(is_outer=True, discards_mail=True)
         self._stack = ExitStack()
         config.add_cleanup(self._stack.close)
+        self._containment = containment_for(config)
+        self._unfinished = Obstacle.FAILED_FIRST
+        """Why the sites that no test was tried for are left, if the session ends now."""
         if self._plan is None:
             self._stack.enter_context(self._guard)
+            self._stack.enter_context(self._containment)
             config.option.continue_on_collection_errors = True
 
     def replay_in(self, item: pytest.Function) -> None:
         """Replay the plan in this test, once it has run."""
         self._replayed = item
         self._stack.enter_context(self._guard)
+        self._stack.enter_context(self._containment)
 
     # Watching the suite ---------------------------------------------------------------------------------
 
@@ -92,7 +98,7 @@ class Audit:
 
     # Exploring ------------------------------------------------------------------------------------------
 
-    @pytest.hookimpl(wrapper=True, trylast=True)  # inside pytest-cov's, which ends its measurement
+    @pytest.hookimpl(wrapper=True, trylast=True)
     def pytest_runtestloop(self, session: pytest.Session) -> Generator[None, object, object]:
         if self._plan is not None and self._replayed is None:
             return (yield)
@@ -101,15 +107,15 @@ class Audit:
             result = yield
         if self._config.option.collectonly:
             return result
+        self._unfinished = Obstacle.TIME
         # pytest filters warnings only around the tests that it runs itself.
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")
             if self._replayed is None:
                 self._explore_all(loaded)
             else:
-                self._results["tests"].append(
-                    explore_test(self._replayed, self._session, loaded, float("inf")).result
-                )
+                test = RepeatedTest(self._replayed, self._containment)
+                self._add(explore_test(test, self._session, loaded, float("inf")))
         return result
 
     def _explore_all(self, loaded: frozenset[str]) -> None:
@@ -127,17 +133,26 @@ class Audit:
             self._show_progress(candidate.item.nodeid)
             is_last = all(other.sites <= candidate.sites for other in candidates[index:])
             deadline = end if is_last else min(end, now + seconds_of_one_test)
-            explored = explore_test(candidate.item, self._session, loaded, deadline, helpers)
+            test = RepeatedTest(candidate.item, self._containment)
+            explored = explore_test(test, self._session, loaded, deadline, helpers)
             keys = {site.key for site in explored.sites}
             self._sites.give_back(site for site in taken if site.key not in keys)
             explored.result["sites"] = sorted({site.key for site in taken})
-            self._results["tests"].append(explored.result)
             self._obstacles |= dict.fromkeys(keys, "")
             for site in taken:
                 # A test of a failure says less about a site than one that could not be explored.
                 if self._obstacles.get(site.key, Obstacle.ONLY_FAILURES) == Obstacle.ONLY_FAILURES:
                     self._obstacles[site.key] = explored.obstacle
+            self._add(explored)
         self._show_progress("")
+
+    def _add(self, explored: Explored) -> None:
+        self._results["tests"].append(explored.result)
+        if explored.obstacle is Obstacle.INTERRUPTED:
+            raise KeyboardInterrupt
+
+    def pytest_keyboard_interrupt(self) -> None:
+        self._unfinished = Obstacle.INTERRUPTED
 
     def _show_progress(self, nodeid: str) -> None:
         """Rewrite one line on a terminal, and else print one every few seconds. An empty id ends it."""
@@ -175,14 +190,15 @@ class Audit:
         if text is not None:
             merge(self._results, json.loads(text))
         elif self._plan is None:
+            self._results["lost_workers"] += 1
             self._results["errors"].append(f"the results of worker {node.gateway.id} are lost: {error}")
 
     @pytest.hookimpl(wrapper=True, tryfirst=True)  # before the reports are written, or sent to the controller
     def pytest_sessionfinish(self, session: pytest.Session) -> Generator[None, object, object]:
         results = self._results
         for site in self._sites.all:
-            untried = Obstacle.TIME if self._sites.has_candidate(site) else Obstacle.NO_PASSING_TEST
-            if site.key not in results["sites"] or untried is Obstacle.TIME:
+            untried = self._unfinished if self._sites.has_candidate(site) else Obstacle.NO_PASSING_TEST
+            if site.key not in results["sites"] or untried is self._unfinished:
                 obstacle = self._obstacles.get(site.key, untried)
                 results["sites"][site.key] = {"text": self._text_of(site), "obstacle": obstacle}
         results["blocked"] = sorted({*results["blocked"], *(leak.host for leak in self._guard.leaks)})

@@ -14,6 +14,8 @@ class Obstacle(StrEnum):
     OUTSIDE_SAGA = "reached only outside the call that was explored"
     ERROR = "in tests that could not be explored"
     TIME = "left when the time ran out"
+    INTERRUPTED = "left when the audit was interrupted"
+    FAILED_FIRST = "left because pytest stopped after a failure"
 
 
 class SiteResult(TypedDict):
@@ -28,6 +30,7 @@ class TestResult(TypedDict):
 
     `problems` are JSON texts. `whole` is the report as JSON, if that is needed at the end. `trace` is that of
     a replay without problems. `accepted` describes the failures that the code seems to accept on purpose.
+    `runs` counts every call of the test function. `stopped` has what its error paths were kept from doing.
     `messages` are printed with -v. Without it, the `gaps` and `warnings` of all tests are condensed.
     """
 
@@ -39,6 +42,7 @@ class TestResult(TypedDict):
     problems: list[str]
     known: int
     accepted: list[str]
+    stopped: list[str]
     messages: list[str]
     gaps: list[str]
     warnings: list[str]
@@ -50,6 +54,7 @@ class Results(TypedDict):
     """The results of one process, or of all. `unknown` are the calls to mocks that were not understood."""
 
     watched: int
+    lost_workers: int
     sites: dict[str, SiteResult]
     tests: list[TestResult]
     unknown: list[str]
@@ -59,7 +64,15 @@ class Results(TypedDict):
 
 def no_results() -> Results:
     """Return the results before the first test."""
-    return {"watched": 0, "sites": {}, "tests": [], "unknown": [], "blocked": [], "errors": []}
+    return {
+        "watched": 0,
+        "lost_workers": 0,
+        "sites": {},
+        "tests": [],
+        "unknown": [],
+        "blocked": [],
+        "errors": [],
+    }
 
 
 def merge(results: Results, other: Results) -> None:

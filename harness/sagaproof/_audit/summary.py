@@ -19,6 +19,7 @@ _WARNINGS_MAX: Final = 3
 _ADVICE: Final[dict[str, str]] = {
     Obstacle.OUTSIDE_SAGA: "; add a test for each (-v lists them)",
     Obstacle.TIME: "; raise it with --saga-seconds, or select fewer tests",
+    Obstacle.FAILED_FIRST: "; fix the test, or leave out -x and --maxfail",
 }
 
 
@@ -101,6 +102,7 @@ def replay_summary(test: TestResult, plan: str, *, width: int) -> Iterator[str]:
     for problem, _ in problems:
         yield from problem_card(problem, width=width)
     yield from test["trace"]
+    yield from _stopped_lines(test)
     if problems or test["trace"]:
         yield f"{plural(len(problems), 'problem')} in the replay of {plan or 'no fault'}"
     else:
@@ -117,9 +119,15 @@ def _test_lines(test: TestResult, results: Results, *, verbose: bool) -> Iterato
         yield f"gap: {test['nodeid']}: {reason}"
     elif verbose:
         yield f"{test['nodeid']}: {plural(test['runs'], 'run')}, {plural(len(test['problems']), 'problem')}"
+    yield from _stopped_lines(test)
     if verbose:
         yield from (f"  warning: {text}" for text in test["accepted"])
         yield from (f"  {message}" for message in test["messages"])
+
+
+def _stopped_lines(test: TestResult) -> Iterator[str]:
+    for attempt in test["stopped"]:
+        yield f"gap: {test['nodeid']}: stopped an attempt to {attempt}; that error path is not judged"
 
 
 def _condensed_messages(tests: list[TestResult]) -> Iterator[str]:
@@ -156,6 +164,11 @@ def _totals(results: Results, problems: list[ProblemPart]) -> Iterator[str]:
     obstacles = Counter(site["obstacle"] for site in sites)
     explored, runs = obstacles.pop("", 0), sum(test["runs"] for test in results["tests"])
     done = f"{plural(explored, 'call site')} explored in {plural(runs, 'run')}"
-    yield f"{done}, {obstacles.total()} not explored"
+    lost = (
+        f", without those of {plural(results['lost_workers'], 'lost worker')}"
+        if results["lost_workers"]
+        else ""
+    )
+    yield f"{done}, {obstacles.total()} not explored{lost}"
     for obstacle, count in obstacles.most_common():
         yield f"  {count} {obstacle}{_ADVICE.get(obstacle, '')}"

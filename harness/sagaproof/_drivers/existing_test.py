@@ -117,9 +117,9 @@ class HostedTest:
         if failure is not None and (not reached or self._fault_free):
             if not self._has_passed or isinstance(failure, SagaproofError):
                 raise failure
-            raise _not_repeatable(f"failed with {described(failure)}") from failure
+            raise not_repeatable(f"failed with {described(failure)}") from failure
         if not reached:
-            raise _not_repeatable("did not call the saga")
+            raise not_repeatable("did not call the saga")
         self._has_passed = True
 
     def _run_test(self, call: TestCall) -> None:
@@ -432,7 +432,8 @@ def described(error: BaseException) -> str:
     return f"{type(error).__name__}: {next(iter(str(error).splitlines()), '')}{place}"
 
 
-def _not_repeatable(what: str) -> UsageError:
+def not_repeatable(what: str) -> UsageError:
+    """Return the error for a test that behaves differently when it is repeated."""
     return UsageError(
         f"the test passed at first, but when it was run again it {what}",
         advice="Only function-scoped fixtures are rebuilt for each run. Reset other state in one of them.",

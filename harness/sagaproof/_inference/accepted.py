@@ -7,18 +7,12 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from sagaproof._inference.outcomes import ClaimGuess, looks_successful
-from sagaproof._inference.recording import Call, Fault, Recording, Run
+from sagaproof._inference.recording import LOST, Call, Recording, Run
 from sagaproof._wire.verbs import removals_of
 
 COMMIT: Final = "db.commit"
 
-_FAULT_NAMES: Final = {
-    Fault.REJECTION: ("422",),
-    Fault.OUTAGE: ("503",),
-    Fault.LOST_RESPONSE: ("timeout", "lost"),
-    Fault.FAILED_COMMIT: ("commit-fails",),
-}
-"""The faults of an exploration that the caller cannot tell from a fault of the recording."""
+_TIMEOUTS: Final = ("timeout", LOST)
 
 
 class Accepted(NamedTuple):
@@ -40,10 +34,9 @@ def guess_accepted(
     carries_on: dict[str, list[str]] = {}
     exclude: dict[str, str] = {}
     for run in recording.faulted:
-        assert run.fault is not None
-        failed, fault = run.failed_call, run.fault[1]
-        if fault not in _FAULT_NAMES or (failed is None and fault is not Fault.FAILED_COMMIT):
+        if not run.fault:
             continue
+        failed = run.failed_call
         operation = COMMIT if failed is None else operation_of(failed)
         is_success = looks_successful(run, claim)
         handling = _handling(run) if is_success else ""
@@ -55,10 +48,15 @@ def guess_accepted(
             elif is_success or not optional:
                 carries_on.setdefault(operation, []).append("")
         if handling and not _is_understood(run, fault_free):
-            exclude |= {f"{operation}={name}": handling for name in _FAULT_NAMES[fault]}
+            exclude |= {f"{operation}={name}": handling for name in _alike(run.fault)}
     best_effort = {operation: reasons[0] for operation, reasons in carries_on.items() if all(reasons)}
     exclude = {cell: why for cell, why in exclude.items() if cell.partition("=")[0] not in best_effort}
     return Accepted(best_effort, exclude)
+
+
+def _alike(fault: str) -> tuple[str, ...]:
+    """Return the faults that the caller cannot tell from this one."""
+    return _TIMEOUTS if fault in _TIMEOUTS else (fault,)
 
 
 def _writes_of(run: Run) -> Counter[tuple[str, str]]:
@@ -78,19 +76,18 @@ def _is_understood(run: Run, fault_free: Run) -> bool:
     if _has_made_all_writes(run, fault_free):
         return failed is not None and not failed.is_write
     usual = _writes_of(fault_free)
-    later = run.calls[run.fault[0] + 1 :] if run.fault and failed else []
+    later = [] if run.failed_index is None else run.calls[run.failed_index + 1 :]
     has_given_up = not any(call.endpoint in usual and call.response for call in later)
-    return has_given_up and run.has_logged_error and run.returned[0] is None
+    return has_given_up and bool(run.history.logs) and run.returned[0] is None
 
 
 def unrecorded_faults(recording: Recording, operation_of: Callable[[Call], str]) -> set[str]:
     """Return the faults, as `operation=fault`, of which it is not known whether the saga accepts them."""
     cells: set[str] = set()
-    for index, fault in recording.skipped:
-        operation = (
-            COMMIT if fault is Fault.FAILED_COMMIT else operation_of(recording.fault_free.calls[index])
-        )
-        cells.update(f"{operation}={name}" for name in _FAULT_NAMES.get(fault, ()))
+    calls = {call.point: call for call in recording.fault_free.calls}
+    for point, fault, _ in recording.skipped:
+        operation = operation_of(calls[point]) if point in calls else COMMIT
+        cells.update(f"{operation}={name}" for name in _alike(fault))
     return cells
 
 

@@ -2,11 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
 from sagaproof._inference.recording import Call
-from sagaproof._wire.declarations import ObservedService, Route, observed, write
+from sagaproof._wire.declarations import ObservedService, Route, name_for, observed, write
+
+
+def unique_name(address: str, taken: Iterable[str]) -> str:
+    """Return the name of a new service. `db` is reserved for the database."""
+    name = name_for(address)
+    similar = {other for other in (*taken, "db") if other.startswith(name)}
+    return f"{name}_{len(similar) + 1}" if name in similar else name
 
 
 @dataclass

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._inference.accepted import COMMIT, guess_accepted, unrecorded_faults
+from sagaproof._inference.guesses import unique_name
 from sagaproof._inference.outcomes import guess_claim
 from sagaproof._inference.recording import Call, Recording
 from sagaproof._inference.repeats import accepted_repeats
@@ -16,7 +17,6 @@ from sagaproof._inference.services import guess_services
 from sagaproof._intercept.databases.declaration import database
 from sagaproof._model.claim import Claim
 from sagaproof._report.schema import ProblemPart
-from sagaproof._wire.declarations import name_for
 from sagaproof._wire.endpoints import READ, endpoints_of
 
 _ABOUT_PIVOTS: Final = frozenset(
@@ -49,9 +49,7 @@ class Inference:
         self.services = guess_services(recording)
         self.names: dict[str, str] = {}
         for address in self.services:
-            name = name_for(address)
-            taken = [other for other in (*self.names.values(), "db") if other.startswith(name)]
-            self.names[address] = f"{name}_{len(taken) + 1}" if name in taken else name
+            self.names[address] = unique_name(address, self.names.values())
         self._declared = {
             address: service.declared(address, self.names[address])
             for address, service in self.services.items()

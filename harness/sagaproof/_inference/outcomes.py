@@ -8,7 +8,7 @@ from contextlib import suppress
 from enum import Enum
 from typing import Any, Final, NamedTuple
 
-from sagaproof._inference.recording import Fault, Recording, Run
+from sagaproof._inference.recording import OUTAGE, REJECTION, Recording, Run
 from sagaproof._inference.write_watcher import is_secret
 from sagaproof._model.claim import Claim
 from sagaproof._wire.suggestions import quoted
@@ -59,7 +59,7 @@ def _stored_outcome(recording: Recording) -> str | None:
 
     The exception that such a run may still end with does not take that state back.
     """
-    runs = [run for run in recording.faulted if run.fault and run.fault[1] in {Fault.REJECTION, Fault.OUTAGE}]
+    runs = [run for run in recording.faulted if run.fault in {REJECTION, OUTAGE}]
     for state in sorted(recording.fault_free.states - recording.fault_free.earlier_states):
         indicates_failure = any(state not in run.states for run in recording.faulted)
         if indicates_failure and any(run.raised and state in run.states - run.earlier_states for run in runs):

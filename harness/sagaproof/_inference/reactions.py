@@ -12,12 +12,13 @@ import linecache
 import logging
 import re
 import sys
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from enum import Enum
 from types import CodeType, FrameType
 from typing import Any, Final, TypeAlias
 
+from sagaproof._model.fault import Fault
 from sagaproof._sandbox.patching import Patches
 from sagaproof._wire.suggestions import quoted
 
@@ -28,19 +29,16 @@ _CONTROL_FLOW: Final = re.compile(r"\s*(if|elif|while|for|except|raise)\b|.*\bsl
 _ENDS_OF_ITERATION: Final = (StopIteration, StopAsyncIteration, GeneratorExit)
 _DEPTH_MAX: Final = 4
 
-INJECTED: Final = "injected by sagaproof"
-"""The message in the response of a failed call."""
 
-
-def shows_failure(value: object, status: int, depth: int = _DEPTH_MAX) -> bool:
+def _shows_failure(value: object, fault: Fault, depth: int = _DEPTH_MAX) -> bool:
     """Whether a value holds the status or the message of an injected response. It runs no user code."""
     kind = type(value)
     if issubclass(kind, int | str | bytes):
         text = value.decode(errors="replace") if type(value) is bytes else value
-        return (kind is int and value == status) or (type(text) is str and INJECTED in text)
+        return (kind is int and value == fault.status) or (type(text) is str and fault.meaning in text)
     if not depth or callable(value) or inspect.ismodule(value):
         return False
-    return any(shows_failure(part, status, depth - 1) for part in gc.get_referents(value))
+    return any(_shows_failure(part, fault, depth - 1) for part in gc.get_referents(value))
 
 
 def states_of(arguments: Mapping[str, object]) -> frozenset[str]:
@@ -58,13 +56,17 @@ def states_of(arguments: Mapping[str, object]) -> frozenset[str]:
 
 
 class Reactions:
-    """Traces the lines of the application in one run. `usual` are those of the fault-free run."""
+    """Traces the lines of the application in each run. `usual` are those of the fault-free run.
 
-    def __init__(self, is_application: Callable[[FrameType], bool], usual: Collection[Place]) -> None:
+    `passed_to` names what was given a failed response in the latest run.
+    """
+
+    def __init__(self, is_application: Callable[[FrameType], bool]) -> None:
+        self.usual: frozenset[Place] = frozenset()
         self.seen: set[Place] = set()
-        self.has_logged_error = False
+        self.passed_to = ""
         self._is_application = is_application
-        self._usual = usual
+        self._fault: Fault | None = None
         self._recent: set[Place] = set()
         self._kept: set[Place] = set()
         self._verdicts: dict[CodeType, bool] = {}
@@ -73,7 +75,7 @@ class Reactions:
     @property
     def found(self) -> frozenset[Place]:
         """The unusual lines since the last failure that call a function or store a value."""
-        unusual = (self._kept | self._recent).difference(self._usual)
+        unusual = (self._kept | self._recent).difference(self.usual)
         lines = {place: linecache.getline(*place) for place in unusual}
         return frozenset(
             place
@@ -81,9 +83,19 @@ class Reactions:
             if _CALL_OR_STORE.search(line) and not _CONTROL_FLOW.match(line)
         )
 
-    def forget(self) -> None:
+    @property
+    def has_failed_response(self) -> bool:
+        """Whether the last failure of this run was a response with an error status."""
+        return self._fault is not None and self._fault.status is not None
+
+    def note_passed(self, value: object, receiver: str) -> None:
+        """Note who gets a value, if it holds the failed response."""
+        if self._fault and self.has_failed_response and _shows_failure(value, self._fault):
+            self.passed_to = self.passed_to or receiver
+
+    def begin_failure(self, fault: Fault) -> None:
         """Start over at a new failure. What led to a retry, or to raising an error, did not handle it."""
-        self._recent, self._kept = set(), set()
+        self._fault, self._recent, self._kept = fault, set(), set()
 
     def keep(self) -> None:
         """Note that the code has moved on from the failure, so that later exceptions are not about it."""
@@ -92,6 +104,8 @@ class Reactions:
     @contextmanager
     def watching(self) -> Iterator[None]:
         """Trace the calling thread, and watch the log."""
+        self.seen, self.passed_to = set(), ""
+        self._fault, self._recent, self._kept = None, set(), set()
         previous, patches = sys.gettrace(), Patches()
         patches.wrap(logging.Logger, "handle", self._handle)
         self._is_watching = True
@@ -128,8 +142,6 @@ class Reactions:
         return self._trace_line
 
     def _handle(self, original: Callable[..., Any], logger: logging.Logger, record: logging.LogRecord) -> Any:
-        level = (record.levelno or 0) if self._is_watching else 0
-        self.has_logged_error |= level >= logging.ERROR
-        if level >= logging.WARNING:
+        if self._is_watching and (record.levelno or 0) >= logging.WARNING:
             self.keep()
         return original(logger, record)

@@ -3,24 +3,33 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, field
-from enum import Enum, auto
+from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
 from sagaproof._inference.reactions import Place
 from sagaproof._inference.saga_choice import Saga
 from sagaproof._inference.write_watcher import Caller, looks_like_read
+from sagaproof._model.event import Called
+from sagaproof._model.history import History
+from sagaproof._model.plan import Injection
+from sagaproof._model.point import Point
 from sagaproof._wire.messages import Request, Response
+
+REJECTION: Final = "422"
+OUTAGE: Final = "503"
+LOST: Final = "lost"
 
 _MUTATION: Final = re.compile(r"(^|})\s*mutation\b", re.MULTILINE)
 _NOTIFICATION: Final = re.compile(r"mail|smtp|sms|notif|slack|twilio|telegram|discord|\bses\b", re.IGNORECASE)
 
 
-class Call(NamedTuple):
+@dataclass
+class Call:
     """A request of the saga. `address` is the target for `observed`, and `path` is relative to it.
 
     `response` is that of the backend; None if the request did not reach it, or if that raised an `error`.
-    `callers` are the application's functions that made it, innermost first.
+    `callers` are the application's functions that made it, innermost first. It `is_queued` if the task of a
+    queue made it. `event` is its attempt in the history.
     """
 
     address: str
@@ -28,9 +37,17 @@ class Call(NamedTuple):
     route: str
     request: Request
     callers: tuple[Caller, ...] = ()
+    is_queued: bool = False
     response: Response | None = None
     is_mocked: bool = True
     error: str = ""
+    event: Called | None = None
+
+    @property
+    def point(self) -> Point:
+        """The point at which a fault hits this call."""
+        assert self.event is not None
+        return self.event.point
 
     @property
     def endpoint(self) -> tuple[str, str]:
@@ -62,58 +79,74 @@ class Call(NamedTuple):
         return "an error in the response" if is_refusal else self.error
 
 
-class Fault(Enum):
-    """A way in which a call is made to fail, with all its retries, or a commit."""
+class Run(NamedTuple):
+    """The history of one run, its requests, and the return value of the saga unless it raised.
 
-    REJECTION = auto()
-    OUTAGE = auto()
-    LOST_RESPONSE = auto()
-    FAILING_COMPENSATIONS = auto()
-    FAILED_COMMIT = auto()
-
-
-@dataclass
-class Run:
-    """The calls of one run, and the return value of the saga unless it raised.
-
-    `fault` applies from the call, or to the commit, with that index. `open_tables` had uncommitted changes
-    during a write. `reaction` has the lines of the application that ran after its last failure, and that do
-    something about it. `passed_to` names what was given the failed response instead: a mock, or the caller.
-    `states` are expressions such as `order.status == "paid"` that hold for the arguments of the saga when it
-    ends. `earlier_states` held at its last failure, or else at its start.
+    `reaction` has the lines of the application that ran after its last failure, and that do something about
+    it. `passed_to` names what was given the failed response instead: a mock, or the caller. `states` are
+    expressions such as `order.status == "paid"` that hold for the arguments of the saga when it ends.
+    `earlier_states` held at its last failure, or else at its start.
     """
 
-    fault: tuple[int, Fault] | None = None
-    calls: list[Call] = field(default_factory=list)
-    commits: int = 0
-    open_tables: set[str] = field(default_factory=set)
-    returned: list[Any] = field(default_factory=list)
-    raised: str = ""
-    reaction: frozenset[Place] = frozenset()
-    passed_to: str = ""
-    has_logged_error: bool = False
-    states: frozenset[str] = frozenset()
-    earlier_states: frozenset[str] = frozenset()
+    history: History
+    calls: list[Call]
+    returned: list[Any]
+    reaction: frozenset[Place]
+    passed_to: str
+    states: frozenset[str]
+    earlier_states: frozenset[str]
+
+    @property
+    def fault(self) -> str:
+        """The name of its fault. It is empty if the run has none, or several."""
+        plan = self.history.plan
+        return plan[0].fault if len(plan) == 1 else ""
+
+    @property
+    def failed_index(self) -> int | None:
+        """The position of the first call that was made to fail."""
+        return next((index for index, call in enumerate(self.calls) if call.event and call.event.fault), None)
 
     @property
     def failed_call(self) -> Call | None:
-        """The first call that was made to fail, if the run has reached it."""
-        if self.fault is None or self.fault[1] is Fault.FAILED_COMMIT or self.fault[0] >= len(self.calls):
-            return None
-        return self.calls[self.fault[0]]
+        """The first call that was made to fail."""
+        index = self.failed_index
+        return None if index is None else self.calls[index]
+
+    @property
+    def raised(self) -> str:
+        """The type of the exception that the saga ended with, if any."""
+        ending = self.history.ending
+        return ending.errors[0].type if ending.errors and not self.returned else ""
+
+    @property
+    def commits(self) -> list[Called]:
+        """The commits to the database."""
+        operations = self.history.operations
+        return [event for event in self.history.of(Called) if operations[event.point.operation].is_commit]
+
+    @property
+    def open_tables(self) -> set[str]:
+        """The tables that had uncommitted changes during a write."""
+        # In production, a worker runs a task outside the transaction of the code that has enqueued it.
+        events = (call.event for call in self.calls if call.is_write and not call.is_queued)
+        return {table.partition(".")[2] for event in events if event for table in event.uncommitted}
 
 
 class Recording(NamedTuple):
     """The recorded runs of a test. `is_request` says that the saga returns a test client's response.
 
-    `skipped` are the faults for which there was no time.
+    `skipped` are the faults for which there was no time. `database_error` says why the saga was recorded
+    without its database. It `has_blocked` if a run was stopped because it used up its real time.
     """
 
     saga: Saga
     is_request: bool
     fault_free: Run
     faulted: list[Run]
-    skipped: list[tuple[int, Fault]]
+    skipped: list[Injection]
+    database_error: str = ""
+    has_blocked: bool = False
 
     def failures_of_test(self) -> list[str]:
         """Describe what goes wrong without any fault. The happy path has nothing to list."""
@@ -123,6 +156,6 @@ class Recording(NamedTuple):
         ]
         if run.raised:
             failures.append(f"{run.raised} from {self.saga.name}")
-        elif self.is_request and run.returned[0].status_code >= 400:
+        elif self.is_request and run.returned and run.returned[0].status_code >= 400:
             failures.append(f"status {run.returned[0].status_code} from {self.saga.name}")
         return failures

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from sagaproof._inference.guesses import ServiceGuess, WriteGuess
-from sagaproof._inference.recording import Call, Fault, Recording
+from sagaproof._inference.recording import REJECTION, Call, Recording
 from sagaproof._inference.write_watcher import is_secret, safe_route
 from sagaproof._intercept.mocks.origins import real_attribute
 from sagaproof._wire.aws import aws_operation
@@ -184,10 +184,11 @@ def _guess_orphan(recording: Recording, index: int, route: str, write: WriteGues
     if call.request.target.method != "POST":
         return
     for run in recording.faulted:
-        link = run.failed_call
-        if link is None or run.fault is None or run.fault[1] is not Fault.REJECTION or not run.raised:
+        failed = run.failed_index
+        if failed is None or run.fault != REJECTION or not run.raised:
             continue
-        if run.fault[0] < index or link.address == call.address or not link.is_write or link.is_notification:
+        link = run.calls[failed]
+        if failed < index or link.address == call.address or not link.is_write or link.is_notification:
             continue
         text = f"{link.path} {plain(link.request.fields())}"
         # A fake may give the object another id in each run.

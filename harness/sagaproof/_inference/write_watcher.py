@@ -28,6 +28,8 @@ from sagaproof._wire.messages import AWS, Effect, Request, Target
 from sagaproof._wire.suggestions import address_for, route_for
 from sagaproof._wire.verbs import effect_of
 
+COMMIT: Final = Target.call("db", "database commit")
+
 _FIXTURE_CALLS: Final = frozenset({fixture_caller_name(), "_callSetUp", "_callTearDown", "_callCleanup"})
 _READ_PATH: Final = re.compile(
     r"[/:_](search|query|lookup|validate|quotes?|preview|estimate|completions|embeddings|token)/?$"
@@ -167,6 +169,20 @@ class WriteWatcher:
     def writes(self) -> list[SeenWrite]:
         """The writes of the application, or else those of functions that the test module defines."""
         return self.of_application or self._of_test_module
+
+    @property
+    def external_writes(self) -> list[SeenWrite]:
+        """The same, without the commits that were noted."""
+        of_application, of_test_module = (
+            [write for write in writes if write.target != COMMIT]
+            for writes in (self.of_application, self._of_test_module)
+        )
+        return of_application or of_test_module
+
+    @property
+    def has_committed(self) -> bool:
+        """Whether a commit was noted."""
+        return any(write.target == COMMIT for write in (*self.of_application, *self._of_test_module))
 
     @contextmanager
     def watching(self) -> Iterator[None]:

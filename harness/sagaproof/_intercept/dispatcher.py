@@ -42,7 +42,7 @@ class UndeclaredWrites(UsageError):
     """A run made writes that no declaration covers."""
 
 
-class _Call(NamedTuple):
+class Decoded(NamedTuple):
     """A request that has been decoded."""
 
     found: Found
@@ -105,6 +105,11 @@ class Dispatcher:
 
     def __exit__(self, *exc: object) -> None:
         self._stack.close()
+
+    @property
+    def has_observed(self) -> bool:
+        """Whether any calls go to the user's own mocks."""
+        return bool(self.observed)
 
     @property
     def faked(self) -> frozenset[str]:
@@ -271,7 +276,7 @@ class Dispatcher:
         self._ports[place] = system
         return Found(system, system, path)
 
-    def _decode(self, request: Request) -> _Call | Request | Result:
+    def _decode(self, request: Request) -> Decoded | Request | Result:
         """Return the call that a request is, a request to forward outside the gate, or an error response."""
         if (page := result_page(request.target)) is not None:
             self._gate().count_unrouted()
@@ -284,7 +289,9 @@ class Dispatcher:
             return self._beside_model(request, model)
         return self._decode_for(found, request)
 
-    def _decode_for(self, found: Found | InvalidRequest | None, request: Request) -> _Call | Request | Result:
+    def _decode_for(
+        self, found: Found | InvalidRequest | None, request: Request
+    ) -> Decoded | Request | Result:
         if found is None:
             return self._undeclared_write(request, None)
         if isinstance(found, Found) and isinstance(system := found.system, ObservedSystem):
@@ -311,7 +318,7 @@ class Dispatcher:
         delivery = decoded._replace(
             over_http=bool(request.target.method), has_default_retries=request.has_default_retries
         )
-        return _Call(found, delivery, request.timeout_s, request.target)
+        return Decoded(found, delivery, request.timeout_s, request.target)
 
     def _beside_model(self, request: Request, model: ModelEndpoint) -> Request:
         """Leave a request that only looked like one for the model to the user's mock."""
@@ -358,7 +365,7 @@ class Dispatcher:
     def handle(self, request: Request) -> Result:
         """Handle the request of a synchronous client."""
         call = self._decode(request)
-        if not isinstance(call, _Call):
+        if not isinstance(call, Decoded):
             return call if isinstance(call, Result) else _forwarded(call)
         try:
             return self._result(call, self._reply(call.found.system, call.delivery, call.timeout_s))
@@ -368,7 +375,7 @@ class Dispatcher:
     async def handle_async(self, request: Request) -> Result:
         """Handle the request of an asynchronous client."""
         call = self._decode(request)
-        if not isinstance(call, _Call):
+        if not isinstance(call, Decoded):
             return call if isinstance(call, Result) else await bridged(partial(_forwarded, call))
         try:
             return self._result(
@@ -385,7 +392,7 @@ class Dispatcher:
         """Call an async method of an observed object."""
         return await self._reply_async(system, _method_call(system, request), None)
 
-    def _result(self, call: _Call, reply: Reply) -> Result:
+    def _result(self, call: Decoded, reply: Reply) -> Result:
         if reply.learnt is Observed.TIMEOUT and call.timeout_s is None and not call.target.is_mock:
             _note(self.would_hang, caller_site())
         if reply.learnt in REDIRECTS:

@@ -70,7 +70,7 @@ class History:
     """
 
     is_aborted = False
-    """Whether a machine's run made a request that is not modelled. Such a run proves nothing."""
+    """Whether the run proves nothing: a machine's request is not modelled, or an audit has stopped it."""
 
     def __init__(
         self,

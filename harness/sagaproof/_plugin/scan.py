@@ -14,17 +14,15 @@ from typing import Any, Final
 import pytest
 
 from sagaproof._api.pytest_compat import is_copy
-from sagaproof._inference.write_watcher import WriteWatcher
+from sagaproof._inference.write_watcher import COMMIT, WriteWatcher
 from sagaproof._intercept.databases.discovery import watching_commits
 from sagaproof._intercept.interceptors import is_active
 from sagaproof._intercept.mocks.patches import watching_patches
 from sagaproof._printable import printable
-from sagaproof._wire.messages import Target
 from sagaproof.errors import InternalError
 
 _RESULT: Final = pytest.StashKey[dict[str, Any]]()
 _MAX_LISTED: Final = 10
-_COMMIT: Final = Target.call("db", "database commit")
 NOTHING_FOUND: Final = (
     "Writes are POST, PUT, PATCH and DELETE requests, AWS operations, mail, and calls to mocks of clients.",
     "They count if code outside the tests and site-packages makes them, so install your project as editable.",
@@ -49,7 +47,7 @@ def watched_call(
         try:
             stack.enter_context(watcher.watching())
             if with_commits:
-                stack.enter_context(watching_commits(lambda _: watcher.note(_COMMIT)))
+                stack.enter_context(watching_commits(lambda: watcher.note(COMMIT)))
         except InternalError as error:  # an unsupported version of a client must not fail the test
             on_error(error.what)
             return (yield)
@@ -91,7 +89,7 @@ class Scan:
             )
             writes = [next(same).description for _, same in attempts]
             # Commits alone make no saga.
-            writes = [] if set(writes) == {_COMMIT.path} else writes
+            writes = [] if set(writes) == {COMMIT.path} else writes
             item.stash[_RESULT] = {"writes": writes, "unknown": list(watcher.unknown_calls)}
 
         def on_error(text: str) -> None:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol, Self
 
 from sagaproof._drivers.journal import Journals
+from sagaproof._inject.gate import Gate
 from sagaproof._intercept.databases.session import Databases
 from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.network_guard import Leak, LeakGuard
@@ -23,6 +24,7 @@ from sagaproof._run.error_log import ErrorLog
 from sagaproof._run.unintercepted_writes import traffic_gap
 from sagaproof._sandbox.active_run import OnIdle, run_of_thread
 from sagaproof._sandbox.background_tasks import BackgroundTasks
+from sagaproof._sandbox.containment import active_containment
 from sagaproof._sandbox.leftover_threads import ThreadsOfRun
 from sagaproof._sandbox.quiet_output import Quiet
 from sagaproof._sandbox.randomness import Randomness
@@ -32,6 +34,9 @@ from sagaproof._sandbox.virtual_time import SECONDS_MAX, VirtualTime
 from sagaproof._sandbox.watchdog import RealWait, Watchdog
 from sagaproof._world.system import dialect_of
 from sagaproof.errors import LeakError
+
+STOPPED_RUNS = "stopped runs"
+"""The name of the gap for the runs that an audit has stopped."""
 
 _NOTES_MAX = 20
 _HANGS_AT_FULL_LIMIT = 2
@@ -101,11 +106,14 @@ class Environment:
         hosts: Mapping[str, tuple[str, ...]] | None,
         allow_hosts: Iterable[str],
         observer: Observer | None = None,
+        *,
+        make_dispatcher: Callable[..., Dispatcher] = Dispatcher,
     ) -> None:
         allow_hosts = allow_hosts if isinstance(allow_hosts, str) else tuple(allow_hosts)
         self.world = world
         self.limits = limits
-        self.dispatcher = dispatcher = Dispatcher(world.state.systems, lambda: world.gate, hosts, allow_hosts)
+        dispatcher = make_dispatcher(world.state.systems, lambda: world.gate, hosts, allow_hosts)
+        self.dispatcher = dispatcher
         self.databases = Databases(world.state, lambda: world.gate, dispatcher.normalizer, self.note)
         self.quiet = Quiet()
         self.error_log = ErrorLog(world, dispatcher.normalizer.known_as)
@@ -188,6 +196,26 @@ class Environment:
         elapsed = clock.elapsed
         gate.end_set_up()
         clock.elapsed = elapsed  # the process goes on, so its clocks must not go back
+
+    @contextmanager
+    def contained(self, gate: Gate) -> Iterator[list[str]]:
+        """Enclose the saga of a run. Yield a list that gets what an audit has kept it from doing."""
+        refused: list[str] = []
+        containment = active_containment() if gate.plan else None
+        if containment is None:
+            yield refused
+            return
+
+        def stop(attempt: str) -> None:
+            refused.append(attempt)
+            gate.close(f"tried to {attempt}")  # in case the saga catches the exception
+            self.note(f"a run was stopped and not judged, because it tried to {attempt}", STOPPED_RUNS)
+
+        try:
+            with containment.faulted_saga(stop):
+                yield refused
+        finally:
+            containment.keep_guarding(self.threads_left)
 
     def is_in_saga(self) -> bool:
         """Return whether the calling thread works for the saga of a run, and not for its set-up."""
@@ -310,6 +338,11 @@ class Environment:
     def threads_left(self) -> tuple[threading.Thread, ...]:
         """The threads that outlived the last process."""
         return self._threads.alive
+
+    @property
+    def has_blocked(self) -> bool:
+        """Whether any process has used up its real time."""
+        return self._hangs > 0
 
     @property
     def seconds_max(self) -> float:

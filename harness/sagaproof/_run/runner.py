@@ -12,6 +12,7 @@ from sagaproof._drivers.protocol import Driver
 from sagaproof._inject.events import NO_SENDER
 from sagaproof._inject.gate import Hooks
 from sagaproof._inject.live import Live
+from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import AtPoint, HandlerReturned, Rested, Together
 from sagaproof._model.fault import Observed
@@ -66,6 +67,7 @@ class Runner:
         real: bool = False,
         host: HostedTest | None = None,
         observer: Observer | None = None,
+        dispatcher: Callable[..., Dispatcher] = Dispatcher,
     ) -> None:
         self.world = world
         self.driver = driver
@@ -78,7 +80,7 @@ class Runner:
         self._turn_invariants = tuple(turn_invariants)
         self._sites = sites
         self._observer = observer
-        self._env = Environment(world, limits, hosts, allow_hosts, observer)
+        self._env = Environment(world, limits, hosts, allow_hosts, observer, make_dispatcher=dispatcher)
         self._fault_free_runs = FaultFreeRuns()
         self._control_runs = ControlRuns(self.run, self._run_varied)
         self._real = RealCrash(self._env) if real else None
@@ -148,7 +150,7 @@ class Runner:
     @property
     def has_observed_services(self) -> bool:
         """Whether calls reach the user's own mocks, whose varying fields are learned by sampling."""
-        return bool(self._env.dispatcher.observed or self._env.databases.all)
+        return self._env.dispatcher.has_observed or bool(self._env.databases.all)
 
     @property
     def has_used_database(self) -> bool:
@@ -164,6 +166,11 @@ class Runner:
     def has_leaked(self) -> bool:
         """Whether a run has tried to reach a real host. It raises `LeakError` when it ends."""
         return self._env.has_leaked
+
+    @property
+    def has_blocked(self) -> bool:
+        """Whether a run was stopped because it used up its real time."""
+        return self._env.has_blocked
 
     def forget_leaks(self) -> None:
         """Let further runs take place after a `LeakError`."""
@@ -254,8 +261,7 @@ class Runner:
         self._sampled.clear()  # the error may have interrupted a sample
 
     def _run(self, script: Script, plan: Plan, fault_free: History | None) -> History:
-        run_once = self._run_alone if self._host is None else partial(self._run_in_test, self._host)
-        tasks = self._env.background_tasks
+        run_once, tasks = self._run_once, self._env.background_tasks
         try:
             if not plan and self.has_observed_services and script.name not in self._sampled:
                 # Find the fields that vary, from two runs at different times with different random values.
@@ -282,6 +288,11 @@ class Runner:
             error.under(script.name, str(plan), opaque=script.opaque)
             raise
 
+    def _run_once(self, script: Script, supervisor: Supervisor, fault_free: History | None) -> History:
+        if self._host is None:
+            return self._run_alone(script, supervisor, fault_free)
+        return self._run_in_test(self._host, script, supervisor, fault_free)
+
     def _serial_runs(
         self, history: History, run_once: Callable[[Script, Supervisor, None], History]
     ) -> tuple[History, ...]:
@@ -293,10 +304,10 @@ class Runner:
             )
         return self._serial[script.name]
 
-    def run_live(self, live: Live) -> History:
-        """Make a run whose script and plan are decided as it goes. Pass its history to `compared`."""
+    def run_live(self, live: Live, plan: Plan = EMPTY) -> History:
+        """Make a run whose script and plan grow as it goes. Pass its history to `compared`."""
         try:
-            return self._run_alone(live.script, self._reset(live.script, EMPTY, live), None)
+            return self._run_once(live.script, self._reset(live.script, plan, live), None)
         except SagaproofError as error:
             error.under(live.script.name, str(self.world.gate.plan), opaque=False)
             raise
@@ -398,7 +409,7 @@ class Runner:
         with env.dispatcher.observing(strict=strict, entry=entry), (kills and self._real) or nullcontext():
             if script.name in self._serial:
                 gate.disable_faults()  # until the set-up is over
-            with env.databases.watching():
+            with env.databases.watching(), env.contained(gate) as refused:
                 supervisor.run()
             plan = gate.plan  # that of a live run has grown
             ended_at = state.clock.elapsed
@@ -417,7 +428,8 @@ class Runner:
         if state.error is not None:
             raise state.error
         world.require_undos()
-        if missed := [injection for injection, hits in gate.injected.items() if not hits]:
+        missed = [injection for injection, hits in gate.injected.items() if not hits]
+        if missed and not refused:
             raise _not_injected(plan, missed, script, world)
         history = History(
             script,
@@ -433,6 +445,7 @@ class Runner:
             timed=state.clock.timed,
             logs=env.error_log.take(),
         )
+        history.is_aborted = bool(refused)
         if history.is_interleaved:
             self._serial.setdefault(script.name, ())
         for text in gate.mock_errors:

@@ -17,6 +17,7 @@ from contextlib import contextmanager
 from typing import Any, TypeAlias
 
 from sagaproof._sandbox.patching import require
+from sagaproof.errors import UsageError
 
 Events: TypeAlias = list[tuple[selectors.SelectorKey, int]]
 Select: TypeAlias = Callable[[float | None], Events]
@@ -56,8 +57,18 @@ def _set_current_task(loop: asyncio.AbstractEventLoop, task: asyncio.Task[Any] |
         require(asyncio.tasks, "_swap_current_task")(loop, task)
 
 
+def require_asyncio_loop(loop: object) -> None:
+    """Raise `UsageError` for an event loop of another library."""
+    if not isinstance(loop, asyncio.BaseEventLoop):
+        raise UsageError(
+            f"it runs on {type(loop).__module__}, whose connections cannot be guarded and whose time is real",
+            advice="Run this test on the event loop of asyncio.",
+        )
+
+
 def replace_select(loop: Any, select: Select) -> Select:
     """Replace the function in which a selector event loop blocks, and return the original."""
+    require_asyncio_loop(loop)
     for name in ("_selector", "_ready", "_scheduled", "_clock_resolution"):
         require(loop, name)
     original: Select = loop._selector.select
@@ -101,6 +112,7 @@ def watches_files(loop: Any) -> bool:
 
 def timers_of(loop: Any) -> list[asyncio.TimerHandle]:
     """Return the timers of a loop as a heap, which may include cancelled ones."""
+    require_asyncio_loop(loop)
     timers: list[asyncio.TimerHandle] = require(loop, "_scheduled")
     return timers
 

@@ -10,13 +10,14 @@ from typing import Any, Final, TypeAlias
 
 Listener: TypeAlias = Callable[[str, tuple[Any, ...]], None]
 
-_listeners: Final[dict[str, Listener]] = {}
+_listeners: Final[dict[str, tuple[Listener, ...]]] = {}
 
 
 def listen(events: Collection[str], listener: Listener) -> None:
-    """Make `listener` the only listener of these audit events."""
+    """Add a listener of these audit events, unless it is one already."""
     _install()
-    _listeners.update(dict.fromkeys(events, listener))
+    for event in events:
+        _listeners[event] = (*_others(event, listener), listener)
 
 
 @contextmanager
@@ -27,7 +28,14 @@ def listening(events: Collection[str], listener: Listener) -> Iterator[None]:
         yield
     finally:
         for event in events:
-            _listeners.pop(event, None)
+            if others := _others(event, listener):
+                _listeners[event] = others
+            else:
+                _listeners.pop(event, None)
+
+
+def _others(event: str, listener: Listener) -> tuple[Listener, ...]:
+    return tuple(other for other in _listeners.get(event, ()) if other != listener)
 
 
 @cache
@@ -36,5 +44,6 @@ def _install() -> None:
 
 
 def _hook(event: str, args: tuple[Any, ...]) -> None:
-    if event in _listeners and (listener := _listeners.get(event)):
-        listener(event, args)
+    if event in _listeners:
+        for listener in _listeners.get(event, ()):
+            listener(event, args)

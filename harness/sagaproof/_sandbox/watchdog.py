@@ -55,6 +55,10 @@ class SignalAlarm:
             signal.setitimer(signal.ITIMER_REAL, 0)
             signal.signal(signal.SIGALRM, self._before)
 
+    def is_lost(self) -> bool:
+        """Whether other code has stopped or replaced the timer, as a decorator for timeouts does."""
+        return signal.getitimer(signal.ITIMER_REAL)[1] == 0
+
     def _on_alarm(self, _number: int, frame: FrameType | None) -> None:
         self._tick(frame)
 
@@ -229,6 +233,10 @@ class Watchdog:
 
     def begin(self, above: int = 0) -> None:
         """Watch everything that the caller, or the frame this many `above` it, calls from now on."""
+        if isinstance(self._alarm, SignalAlarm) and self._alarm.is_lost():
+            self._alarm.stop()
+            self._alarm = ThreadAlarm(self._tick_from_outside, min(_TICK_S, self.limit_s / 4))
+            self._alarm.start()
         self._base = sys._getframe(1 + above)  # noqa: SLF001  # documented, in spite of its name
         self._thread = get_ident()
         self.hung_at = ""

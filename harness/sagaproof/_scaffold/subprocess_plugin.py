@@ -14,6 +14,8 @@ import pytest
 from sagaproof._api.pytest_compat import uses_our_world
 from sagaproof._inference.inference import Inference
 from sagaproof._inference.recorder import Recorder
+from sagaproof._inference.repeated_test import RepeatedTest, containment_for
+from sagaproof._inference.write_watcher import WriteWatcher
 from sagaproof._intercept.mocks.patches import watching_patches
 from sagaproof._plugin.scan import relative_nodeid
 from sagaproof._scaffold.explored_file import ExploredFile, path_for
@@ -54,6 +56,12 @@ class _Verification:
     def __init__(self, config: pytest.Config) -> None:
         self._config = config
 
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_protocol(self, item: pytest.Function) -> Generator[None, object, object]:
+        """Contain the draft too. The user has not yet seen what its error paths do."""
+        with containment_for(self._config) as guard, guard.of_test(WriteWatcher(item).is_application):
+            return (yield)
+
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if hasattr(report, "sagaproof"):
             _write(self._config, {name: report.sagaproof[name] for name in ("status", "line", "runs")})
@@ -84,7 +92,12 @@ def _record(item: pytest.Function) -> dict[str, Any]:
     path = path_for(item)
     if os.path.lexists(path) and item.config.getoption("sagaproof_init_step") != "record-again":
         return {"path": str(path), "source": None, "found": []}
-    recording = Recorder(item, frozenset(sys.modules)).record()
+    with containment_for(item.config) as containment:
+        test = RepeatedTest(item, containment)
+        with test.contained():
+            recording = Recorder(test, frozenset(sys.modules)).record()
+    if test.error is not None:
+        raise test.error
     inference = Inference(recording)
     saga, services = inference.saga, inference.services
     found = [f"saga {saga.module}{'.' if saga.module else ''}{saga.name}"]
@@ -96,6 +109,12 @@ def _record(item: pytest.Function) -> dict[str, Any]:
         f"{failure} without any fault; the guesses hold only if this test is the happy path"
         for failure in recording.failures_of_test()
     ]
+    found += [
+        f"an error path that tries to {attempt}; mock that, because the explored test will not stop it"
+        for attempt in test.attempts
+    ]
+    if recording.database_error:
+        found.append(f"commits to a database, which is left out because {recording.database_error}")
     source = ExploredFile(item, inference).source()
     result: dict[str, Any] = {"path": str(path), "source": source, "found": found}
     if inference.tables is not None:

@@ -91,6 +91,8 @@ class Collector:
 
     def record(self, result: RunResult, store: ResultStore) -> None:
         """Count a run's verdicts and cells, and keep the findings that no subset of its plan shows."""
+        if result.is_aborted:
+            return
         self._count_verdicts(store.script.name, result)
         self.add_findings(result, store)
 

@@ -63,6 +63,19 @@ class Evaluator:
         """Extract everything that the search needs from a history, so that it can be discarded."""
         if not history.plan:
             history.twin = history
+        if history.is_aborted:
+            cells, stages = cells_of(history), self.judge.sometimes.stages(history)
+            return RunResult(
+                history.plan,
+                None,
+                {},
+                frozenset(),
+                cells,
+                stages,
+                inert=False,
+                extension_count=0,
+                is_aborted=True,
+            )
         violations, passed, caveats = self.judge.judge(history)
         is_last = len(history.plan.faults) >= self._settings.faults
         extensions = () if is_last else self.candidates.of(history)

@@ -43,6 +43,7 @@ class RunResult(NamedTuple):
         causes: The cause of each violation, in the same order.
         choices: The switches and redeliveries that can be added to the plan.
         longer: The plans in which its last fault lasts until a retry gives up.
+        is_aborted: Whether the run was not judged. It then covers no cell.
     """
 
     plan: Plan
@@ -59,6 +60,7 @@ class RunResult(NamedTuple):
     causes: tuple[Cause, ...] = ()
     choices: tuple[Injection, ...] = ()
     longer: tuple[Plan, ...] = ()
+    is_aborted: bool = False
 
     def mistake_behind(self, slug: str) -> str:
         """Return the mistake that violated a check, or "" if the run was not diagnosed."""

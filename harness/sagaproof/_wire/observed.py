@@ -87,7 +87,6 @@ class ObservedSystem(System):
     def __init__(self, spec: ObservedService) -> None:
         self.name = spec.name  # type: ignore[misc]  # each instance is a system of its own
         super().__init__()
-        self.spec = spec
         self.normalizer = Normalizer()
         self.fixture_value: Callable[[str], Any] = _no_fixtures
         self.errors: list[UsageError] = []
@@ -106,14 +105,7 @@ class ObservedSystem(System):
         """The updates of fault-free runs, with the places from which each is made."""
         self._updates: dict[tuple[str, object], Updates] = {}
         """The updates of this run, by the operation that undoes them and by reference."""
-        self._endpoints = {endpoint.operation.name: endpoint for endpoint in endpoints_of(spec)}
-        operations = [endpoint.operation for endpoint in self._endpoints.values()]
-        operations.append(read_operation(spec))
-        self._declared = {
-            one.name: Declared(one, dict, "", 200, {}, frozenset(), takes_if_match=False)
-            for one in operations
-        }
-        self._by_specificity = sorted(self._endpoints.values(), key=lambda one: len(one.route.parameters))
+        self.declare(spec)
         self._references: dict[str, list[Write]] = {}
         """The writes that have each reference, such as the creation of an object and its updates."""
         self._recorded: set[str] = set()
@@ -127,6 +119,18 @@ class ObservedSystem(System):
         self._steps: list[tuple[Mapping[str, Any], Response]] = []
         """The fields and the response of each call that succeeded and is no compensation."""
         self._response = Response(200)
+
+    def declare(self, spec: ObservedService) -> None:
+        """Compile a declaration. It may extend the previous one, also during a run."""
+        self.spec = spec
+        self._endpoints = {endpoint.operation.name: endpoint for endpoint in endpoints_of(spec)}
+        operations = [endpoint.operation for endpoint in self._endpoints.values()]
+        operations.append(read_operation(spec))
+        self._declared = {
+            one.name: Declared(one, dict, "", 200, {}, frozenset(), takes_if_match=False)
+            for one in operations
+        }
+        self._by_specificity = sorted(self._endpoints.values(), key=lambda one: len(one.route.parameters))
 
     def reset(self) -> None:
         """Forget the previous run."""
@@ -371,13 +375,11 @@ class ObservedSystem(System):
         endpoint = (request.target.method, request.target.path)
         try:
             outcome = request.send(request)
-        except NotMocked as error:
+        except NotMocked:
             # Some mocks respond only once; a retry or a duplicate gets the same response.
             if endpoint in self._last_responses:
                 return self._last_responses[endpoint]
-            if self.spec.canned and (operation.undoes or operation.escalates):
-                return CANNED
-            raise self._not_mocked(operation, request.target) from error
+            return self._without_mock(operation, request.target)
         if isinstance(outcome, Failure):
             raise BackendFailed(outcome)
         self._last_responses[endpoint] = outcome
@@ -395,11 +397,14 @@ class ObservedSystem(System):
             response = self._forward(operation, request._replace(params=params))
         return replace(response, headers=[*response.headers, (ACCEPTED_HEADER, str(accepted))])
 
-    def _not_mocked(self, operation: Operation, target: Target) -> UsageError:
+    def _without_mock(self, operation: Operation, target: Target) -> Response:
+        """Return the response to a request that no mock has taken, or raise `UsageError`."""
+        if self.spec.canned and (operation.undoes or operation.escalates):
+            return CANNED
         advice = "Calls to observed services go to mocks and loopback servers only. Mock this one"
         if operation.undoes or operation.escalates:
             advice += ", or pass canned=True to observed()"
-        return self._error(
+        raise self._error(
             f"no mock responds to {target}",
             f"{advice}. If the mock is set up in the test body, pass saga= so that late calls reach it.",
         )

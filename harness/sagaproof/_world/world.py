@@ -70,7 +70,8 @@ class World:
         self.standing = ActiveEffects()
         self.outbox: list[tuple[System, Emission]] = []
         self.error: SagaproofError | None = None
-        self.systems: Mapping[str, System] = MappingProxyType(_by_name(systems))
+        self._systems = _by_name(systems)
+        self.systems: Mapping[str, System] = MappingProxyType(self._systems)
         self.operations: dict[str, Operation] = {}
         self.declared: dict[str, Operation] = {}
         self.tables: dict[tuple[str, str], TableInfo] = {}
@@ -81,6 +82,11 @@ class World:
         self.has_database = any(operation.is_commit for operation in self.operations.values())
         self.uncommitted: Callable[[int | None], tuple[str, ...]] = lambda _saga: ()
         """Returns the tables in which one saga, or with None any, has uncommitted writes."""
+
+    def add(self, system: System) -> None:
+        """Add a system that a run has discovered, or the new operations of one."""
+        self._systems[system.name] = system
+        self._join(system)
 
     def _join(self, system: System) -> None:
         system.clock, system.ids = self.clock, self.ids

@@ -12,10 +12,9 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar, copy_context
-from functools import partial
 from importlib import import_module
 from types import ModuleType
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 from weakref import WeakSet
 
 from sagaproof._intercept.databases.backend import statement
@@ -26,42 +25,31 @@ from sagaproof._intercept.databases.sqlalchemy_sessions import driver_connection
 from sagaproof._sandbox.call_sites import frames_of
 from sagaproof._sandbox.patching import Around, ImportWatcher, Patches, patched_type
 
-CommitError: TypeAlias = Callable[[str], Exception]
-"""Builds the exception that a library raises if its commit fails."""
-
 _MAY_MATTER: Final = re.compile(r"\s*(?!select\b|savepoint\b|pragma\b)\S", re.IGNORECASE)
-_WRITTEN_TABLE: Final = re.compile(
-    r"""(?:^\s*|\(\s*)(?:insert|replace|update|delete)\s+(?:or\s+\w+\s+)?(?:(?:into|from|only)\s+)*
-        (?:"?\w+"?\.)?["`]?([\w$]+)""",
-    re.IGNORECASE | re.MULTILINE | re.VERBOSE,
-)
 _SQLITE_STATEMENTS: Final = ("execute", "executemany", "executescript")
 
-_deferred: ContextVar[list[CommitError] | None] = ContextVar("sagaproof_commits", default=None)
-"""In the thread of an aiosqlite connection, collects the commits that its caller has to report."""
+_deferred: ContextVar[list[object] | None] = ContextVar("sagaproof_commits", default=None)
+"""In the thread of an aiosqlite connection, has an entry for each commit that its caller has to report."""
 
 
 @contextmanager
-def watching_commits(on_commit: Callable[[CommitError], None]) -> Iterator[Callable[[], set[str]]]:
-    """Call `on_commit`, on the stack of the committing code, after each commit that has written rows.
-
-    It yields a function that returns the tables with uncommitted changes.
-    """
+def watching_commits(on_commit: Callable[[], None]) -> Iterator[None]:
+    """Call `on_commit`, on the stack of the committing code, after each commit that has written rows."""
     commits = _Commits(on_commit)
     with ExitStack() as stack:
         hooks = _Hooks(commits, stack)
         stack.enter_context(ImportWatcher(list(hooks.installers), hooks.install))
-        yield commits.uncommitted_tables
+        yield
 
 
 class _Commits:
     """The state of the connections. `fixture_blocks` has the atomic blocks that pytest's fixtures opened."""
 
-    def __init__(self, report: Callable[[CommitError], None]) -> None:
+    def __init__(self, report: Callable[[], None]) -> None:
         self.report = report
         self.fixture_blocks: WeakSet[Any] = WeakSet()
-        self._dirty: dict[int, set[str]] = {}
-        """The written tables by the id of a connection. A reference would keep an abandoned one alive."""
+        self._dirty: set[int] = set()
+        """The ids of the dirty connections. A reference would keep an abandoned one alive."""
 
     def before(self, connection: Any) -> None:
         """Forget a transaction that has ended unnoticed, as when its connection was closed."""
@@ -77,7 +65,7 @@ class _Commits:
                 self.discard(connection)
             return
         if parsed.writes and has_rows:
-            self._dirty.setdefault(id(connection), set()).update(_WRITTEN_TABLE.findall(sql))
+            self._dirty.add(id(connection))
         if id(connection) not in self._dirty:
             return
         # Django releases the savepoint of a block after it has left the block, also to roll it back.
@@ -96,20 +84,17 @@ class _Commits:
     def is_of_test(self, block: Any) -> bool:
         return getattr(block, "_from_testcase", False) or block in self.fixture_blocks
 
-    def uncommitted_tables(self) -> set[str]:
-        return {table for tables in self._dirty.values() for table in tables}
-
-    def committed(self, connection: Any, error: CommitError | None = None) -> None:
-        if self._dirty.pop(id(connection), None) is None:
+    def committed(self, connection: Any) -> None:
+        if id(connection) not in self._dirty:
             return
-        of_driver: Any = getattr(connection, "OperationalError", OSError)
+        self.discard(connection)
         if (deferred := _deferred.get()) is not None:
-            deferred.append(error or of_driver)
+            deferred.append(connection)
         elif not is_bookkeeping():
-            self.report(error or of_driver)
+            self.report()
 
     def discard(self, connection: Any) -> None:
-        self._dirty.pop(id(connection), None)
+        self._dirty.discard(id(connection))
 
 
 def _in_transaction(connection: Any) -> bool:
@@ -193,10 +178,10 @@ class _Hooks:
                 context.run(_deferred.set, deferred)
                 return context.run(function, *args, **kwargs)
 
-            deferred: list[CommitError] = []
+            deferred: list[object] = []
             result = await original(connection, in_thread)
-            for error in deferred if deferred and not is_bookkeeping() else ():
-                self._commits.report(error)
+            for _ in deferred if deferred and not is_bookkeeping() else ():
+                self._commits.report()
             return result
 
         self._patches.wrap(library.Connection, "_execute", execute)
@@ -257,7 +242,7 @@ class _Hooks:
             is_commit = exc_info[0] is None and not wrapper.needs_rollback and not commits.is_of_test(block)
             result = original(block, *exc_info)
             if commits.is_only_in_test(wrapper) and is_commit:
-                commits.committed(wrapper.connection, sys.modules["django.db"].OperationalError)
+                commits.committed(wrapper.connection)
             elif commits.is_only_in_test(wrapper):
                 commits.discard(wrapper.connection)
             return result
@@ -267,12 +252,11 @@ class _Hooks:
 
     def _sqlalchemy(self, library: Any) -> None:
         commits = self._commits
-        error = partial(sys.modules["sqlalchemy.exc"].OperationalError, "COMMIT", None)
 
         def commit(original: Any, transaction: Any) -> None:
             original(transaction)  # it flushes
             for connection in joined_connections(transaction):
-                commits.committed(driver_connection(connection), error)
+                commits.committed(driver_connection(connection))
 
         def close(original: Any, transaction: Any, *args: Any, **kwargs: Any) -> None:
             for connection in joined_connections(transaction):

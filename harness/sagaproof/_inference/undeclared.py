@@ -1,0 +1,149 @@
+"""Intercept a saga without declarations. Each write is declared when it is first seen, with no undo."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, suppress
+from dataclasses import replace
+from typing import Any, Final
+
+from sagaproof._inference.guesses import unique_name
+from sagaproof._inference.reactions import Reactions
+from sagaproof._inference.recording import Call
+from sagaproof._inference.write_watcher import WriteWatcher, is_in_queued_task, safe_route
+from sagaproof._intercept.dispatcher import Decoded, Dispatcher
+from sagaproof._intercept.interceptors import Result
+from sagaproof._intercept.socket_addresses import is_loopback
+from sagaproof._model.event import Called
+from sagaproof._model.history import History
+from sagaproof._model.operation import Operation
+from sagaproof._wire.declarations import ObservedService, observed, write
+from sagaproof._wire.messages import MAIL_SEND, SMTP, Effect, Request, Response, Target
+from sagaproof._wire.observed import CANNED, NotMocked, ObservedSystem
+from sagaproof._wire.suggestions import address_for
+from sagaproof._world.delivery import Delivery, Handled
+from sagaproof._world.operation import Declared
+from sagaproof.errors import UsageError
+
+_NOT_CALLS: Final = frozenset({Effect.LOCAL, Effect.UNKNOWN})
+
+
+class _Service(ObservedSystem):
+    """A service that notes what its backend does with each call. A call without a mock succeeds."""
+
+    def __init__(self, spec: ObservedService, calls: dict[int, Call]) -> None:
+        super().__init__(spec)
+        self._calls = calls
+
+    def _execute(self, known: Declared, delivery: Delivery) -> Handled:
+        call = self._calls[id(delivery.args)]
+        request = delivery.request.request
+
+        def send(sent: Request) -> Any:
+            try:
+                outcome = request.send(sent)
+            except NotMocked:
+                call.is_mocked = False
+                raise
+            except Exception as error:
+                call.error = type(error).__name__
+                raise
+            call.response = outcome if isinstance(outcome, Response) else None
+            return outcome
+
+        noting = delivery.request._replace(request=request._replace(send=send))
+        return super()._execute(known, delivery._replace(request=noting))
+
+    def _without_mock(self, _operation: Operation, _target: Target) -> Response:
+        return CANNED
+
+
+class UndeclaredServices(Dispatcher):
+    """Takes every request of a saga to the gate, and keeps what a history leaves out of it.
+
+    A history has normalized arguments, but no headers, whole responses or callers. Guesses need those.
+    `around_saga` encloses the saga of each run.
+    """
+
+    def __init__(
+        self,
+        watcher: WriteWatcher,
+        reactions: Reactions,
+        around_saga: Callable[[], AbstractContextManager[None]],
+        *arguments: Any,
+    ) -> None:
+        super().__init__(*arguments)
+        self._watcher = watcher
+        self._reactions = reactions
+        self._around_saga = around_saga
+        self._by_address: dict[str, _Service] = {}
+        self._calls: dict[int, Call] = {}
+        """The calls of the latest run, by the identity of the arguments that their events share."""
+        self._arguments: list[object] = []
+        """Keeps those arguments alive, so that no identity is used twice."""
+
+    @property
+    def has_observed(self) -> bool:
+        """Always true, although the services are not known before the first run."""
+        return True
+
+    def calls_of(self, history: History) -> list[Call]:
+        """Return the requests of the latest run, each with its event. Commits are no requests."""
+        events = (event for event in history.of(Called) if id(event.args) in self._calls)
+        return [replace(self._calls[id(event.args)], event=event) for event in events]
+
+    @contextmanager
+    def observing(self, *, strict: bool = False, entry: tuple[str, int] | None = None) -> Iterator[None]:
+        """Enclose the saga of one run."""
+        self._calls.clear()
+        self._arguments.clear()
+        with super().observing(strict=strict, entry=entry), self._around_saga():
+            yield
+
+    def wants(
+        self, target: Target, endpoint: str = "", *, is_own_app: bool = False, is_mock: bool = False
+    ) -> bool:
+        """Declare the target of a request that the saga makes, and then decide as usual."""
+        if target.scheme in _NOT_CALLS:
+            return self._is_observing and self._reactions.has_failed_response
+        if self._is_observing and target.scheme != SMTP and (target.host, target.port) != self._entry:
+            with suppress(UsageError):  # it has no valid route, and is reported as undeclared
+                self._declare(MAIL_SEND if target.is_mail else target)
+        return super().wants(target, endpoint, is_own_app=is_own_app, is_mock=is_mock)
+
+    def _declare(self, target: Target) -> None:
+        address, path = _address_and_path(target)
+        service = self._by_address.get(address)
+        if service is not None and (target.is_read or service.declares(target.method, path)):
+            return
+        writes = [] if target.is_read else [write(safe_route(target.method, path))]
+        gate = self._gate()
+        if service is None:
+            name = unique_name(address, gate.world.systems)
+            service = _Service(observed(address, name=name, writes=writes), self._calls)
+            service.normalizer, service.gate = self.normalizer, gate
+            self._by_address[address] = service
+            self.observed.append(service)
+        else:
+            service.declare(replace(service.spec, writes=(*service.spec.writes, *writes)))
+        gate.world.add(service)
+
+    def _decode(self, request: Request) -> Decoded | Request | Result:
+        target = request.target
+        if target.scheme in _NOT_CALLS:
+            # A mock of a parser or a check responds to a failure as it does to a success.
+            self._reactions.note_passed(request.params, f"the mock of {target}")
+            return request
+        decoded = super()._decode(request)
+        if isinstance(decoded, Decoded):
+            address, path = _address_and_path(target)
+            route, callers = safe_route(target.method, path), self._watcher.application_callers()
+            arguments = decoded.delivery.args
+            self._arguments.append(arguments)
+            self._calls[id(arguments)] = Call(address, path, route, request, callers, is_in_queued_task())
+        return decoded
+
+
+def _address_and_path(target: Target) -> tuple[str, str]:
+    address, prefix = address_for(target, is_loopback=is_loopback(target.host))
+    return address, target.path.removeprefix(prefix)
