@@ -167,7 +167,7 @@ TOUCH = "[sys.executable, '-c', 'open(\"started\", \"w\")']"
     "handler",
     [
         f"subprocess.run({TOUCH})",
-        "os.system('echo made-up-secret > started')",
+        "os.system('TOKEN=made-up-secret echo made-up-secret > started')",
         f"os.posix_spawn(sys.executable, {TOUCH}, {{}})",
         "multiprocessing.get_context('spawn').Process(target=open, args=['started', 'w']).start()",
     ],
@@ -196,6 +196,7 @@ def test_the_usual_program_runs_and_may_be_killed_but_other_arguments_are_stoppe
         "leave(0)",
         "os.kill(os.getpid(), signal.SIGTERM)",
         "signal.raise_signal(signal.SIGINT)",
+        "signal.pthread_kill(threading.get_ident(), signal.SIGTERM)",
         "os.execv(sys.executable, [sys.executable, '-c', ''])",
         "thread = threading.Thread(target=os.abort); thread.start(); thread.join()",
     ],
@@ -210,16 +211,22 @@ def test_the_audit_survives_a_handler_that_ends_its_process(example, handler):
 def test_a_thread_that_outlives_its_run_stays_contained_and_does_not_hold_pytest(example):
     handler = "threading.Thread(target=lambda: (JOBS.get(), shutil.rmtree('exports'))).start()"
     conftest = """
-        import threading, app
+        import threading, pytest, app
 
-        def pytest_terminal_summary():
+        @pytest.hookimpl(wrapper=True, tryfirst=True)
+        def pytest_runtestloop():
+            result = yield
             waiting = [thread for thread in threading.enumerate() if "lambda" in thread.name]
             app.JOBS.put("wake one")
             while all(thread.is_alive() for thread in waiting):
                 waiting[0].join(0.01)
+            return result
     """
     project = project_with(example, handler, conftest=conftest, **{"pytest.ini": "[pytest]"})
-    assert project.run(*AUDIT, apart=True).audited(sites=1).result.ret == 0
+    ran = (
+        project.run(*AUDIT, apart=True).audited(sites=1).says("attempt to remove", "after its run had ended")
+    )
+    assert ran.result.ret == 0
     assert (project.path / "exports/old.csv").exists()
 
 
@@ -231,7 +238,7 @@ def test_a_thread_that_outlives_its_run_stays_contained_and_does_not_hold_pytest
 def test_a_saga_that_blocks_is_a_problem_and_other_tests_go_on(example, before):
     project = project_with(example, "threading.Event().wait()", before=before, test_news=TEST_WITH_PROBLEM)
     ran = project.run(*AUDIT, apart=True).came_to(1, passed=2).audited(problems=2, sites=2)
-    ran.says("[ignored-failure]", "hung")
+    ran.says("[ignored-failure]", "[no-end]").does_not_say("unfinished threads")
 
 
 @pytest.mark.integration
@@ -271,6 +278,24 @@ def test_a_test_that_connects_with_uvloop_is_not_explored(example):
     before = f"try:\n    {CONNECT}\nexcept OSError:\n    pass"
     ran = project_with(example, "pass", before=before).run(*AUDIT, apart=True).came_to(5, passed=1)
     ran.audited(sites=0, runs=1).prints_line("gap:", "uvloop", "guarded")
+
+
+@pytest.mark.integration
+def test_a_test_that_runs_on_uvloop_is_not_explored(example):
+    pytest.importorskip("uvloop", reason="needs uvloop")
+    test = """
+        from unittest.mock import patch
+        import uvloop, app
+
+        async def subscribe():
+            app.subscribe()
+
+        def test_subscribe():
+            with patch("requests.post"):
+                uvloop.run(subscribe())
+    """
+    ran = project_with(example, "pass", test_app=test).run(*AUDIT, apart=True).came_to(5, passed=1)
+    ran.audited(sites=0).prints_line("gap:", "uvloop", "guarded")
 
 
 # The results of the suite -------------------------------------------------------------------------------

@@ -202,6 +202,8 @@ class Audit:
                 obstacle = self._obstacles.get(site.key, untried)
                 results["sites"][site.key] = {"text": self._text_of(site), "obstacle": obstacle}
         results["blocked"] = sorted({*results["blocked"], *(leak.host for leak in self._guard.leaks)})
+        for attempt in self._containment.late_attempts:
+            results["errors"].append(f"gap: stopped an attempt to {attempt}, after its run had ended")
         if hasattr(self._config, "workeroutput"):
             self._config.workeroutput[_KEY] = json.dumps(results)
             return (yield)

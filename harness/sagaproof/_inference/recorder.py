@@ -32,6 +32,7 @@ from sagaproof._model.point import Phase, Point
 from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner
 from sagaproof._sandbox import real_time
+from sagaproof._sandbox.asyncio_compat import require_asyncio_loop, running_loop
 from sagaproof.errors import SagaproofError, UsageError
 
 T = TypeVar("T")
@@ -255,6 +256,8 @@ class _Runs:
 
     @contextmanager
     def _around_saga(self) -> Iterator[None]:
+        if (loop := running_loop()) is not None:
+            require_asyncio_loop(loop)
         self._results, self._earlier_states = [], states_of(self.host.arguments)
         with self._reactions.watching():
             yield

@@ -15,6 +15,7 @@ from sagaproof._api.pytest_compat import PlainRuns, without_coverage
 from sagaproof._drivers.existing_test import TestCall
 from sagaproof._inference.write_watcher import WriteWatcher
 from sagaproof._sandbox import real_time
+from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.call_sites import site_of_frame, stacks
 from sagaproof._sandbox.containment import Containment
 from sagaproof._sandbox.file_changes import UserFiles
@@ -26,8 +27,6 @@ _FIRST_LIMIT_S: Final = 120.0
 """The first run may have to set up the fixtures of a module."""
 
 _LEAST_LIMIT_S: Final = 20.0
-"""It is above the limit of a saga, so that a saga which blocks is a problem, and the test goes on."""
-
 _SLOWDOWN_MAX: Final = 10
 _TICK_S: Final = 1.0
 
@@ -57,7 +56,8 @@ class RepeatedTest(PlainRuns):
         self.error: UsageError | None = None
         self._containment = containment
         self._thread = threading.get_ident()
-        self._due = float("inf")
+        self._left_s = float("inf")
+        """How much longer the current run may take outside its saga."""
 
     @property
     def attempts(self) -> list[str]:
@@ -90,12 +90,11 @@ class RepeatedTest(PlainRuns):
         limit_s = _FIRST_LIMIT_S
         if self.first_s is not None:
             limit_s = max(_LEAST_LIMIT_S, _SLOWDOWN_MAX * self.first_s)
-        began = real_time.monotonic()
-        self._due = began + limit_s
+        began, self._left_s = real_time.monotonic(), limit_s
         try:
             super().run(counted)
         finally:
-            self._due = float("inf")
+            self._left_s = float("inf")
             if self.first_s is None:
                 self.first_s = real_time.monotonic() - began
             if library := self._containment.unguarded:
@@ -106,7 +105,11 @@ class RepeatedTest(PlainRuns):
                 raise self.error
 
     def _tick(self, _: FrameType | None) -> None:
-        if real_time.monotonic() < self._due:
+        if (
+            run_of_thread(self._thread) is None
+        ):  # a saga has its own watchdog, and blocking there is a problem
+            self._left_s -= _TICK_S
+        if self._left_s >= 0:
             return
         site = site_of_frame(stacks()[self._thread])
         self.error = self.error or UsageError(

@@ -249,6 +249,7 @@ class Environment:
         self, on_sleep: Callable[[float], None], on_idle: OnIdle | None = None, *, anew: bool = True
     ) -> None:
         """Start a process of the saga. `anew` is false for a restart."""
+        self._watchdog.replace_lost_alarm()  # first, so that its thread is not taken for one of the run
         self.quiet.begin()
         self._threads.begin()
         self._process_start = 0 if anew else len(self.world.state.log)

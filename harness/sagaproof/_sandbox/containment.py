@@ -27,7 +27,7 @@ from weakref import WeakSet
 from sagaproof._sandbox.audit_hook import listening
 from sagaproof._sandbox.call_sites import caller_site, frames_of, is_foreign
 from sagaproof._sandbox.file_changes import FILE_EVENTS, REMOVE, Change, UserFiles
-from sagaproof._sandbox.interrupts import SagaStopped
+from sagaproof._sandbox.interrupts import WAKE_UP, SagaStopped
 from sagaproof._sandbox.patching import ImportWatcher, Patches, patched_type
 
 _COMMANDS: Final = {
@@ -39,7 +39,8 @@ _COMMANDS: Final = {
 }
 """The events that start a program, with the position of the command."""
 
-_PROCESS_EVENTS: Final = (*_COMMANDS, "os.exec", "os.fork", "os.forkpty", "os.kill", "os.killpg")
+_SIGNALS: Final = ("os.kill", "os.killpg", "signal.pthread_kill")
+_PROCESS_EVENTS: Final = (*_COMMANDS, *_SIGNALS, "os.exec", "os.fork", "os.forkpty")
 
 _ENDINGS: Final[tuple[tuple[ModuleType, str], ...]] = (
     (os, "_exit"),
@@ -79,6 +80,8 @@ class Containment:
 
     def __init__(self, files: UserFiles) -> None:
         self.attempts: dict[str, None] = {}
+        self.late_attempts: dict[str, None] = {}
+        """What was refused to the threads that have outlived their runs, in any test."""
         self.unguarded = ""
         self._files = files
         self._stack = ExitStack()
@@ -129,11 +132,11 @@ class Containment:
 
     # Decisions ------------------------------------------------------------------------------------------
 
-    def _check(self, action: object, what: str, *, is_usual: bool = False) -> None:
+    def _check(self, action: object, what: str) -> None:
         """Let an action pass, or refuse it."""
         if self._is_left_thread():
             self._refuse(what)
-        if self._is_application is None or is_usual or action in self._usual:
+        if self._is_application is None or action in self._usual:
             return
         if not self._has_faulted:
             self._usual.add(action)
@@ -147,7 +150,8 @@ class Containment:
         site = caller_site().partition(" < ")[0]
         text = f"{what} at {site}" if site else what
         if self._is_left_thread():
-            raise SystemExit  # which ends a thread quietly. Its own test is over.
+            self.late_attempts[text] = None
+            raise SystemExit  # which ends a thread quietly
         self.attempts[text] = None
         if self._on_stop is None:  # pytest goes on with a teardown only after an `Exception`
             raise PermissionError(errno.EPERM, f"sagaproof has stopped an attempt to {what}")
@@ -156,31 +160,27 @@ class Containment:
 
     def _on_file_event(self, event: str, args: tuple[Any, ...]) -> None:
         for change in self._files.changes(event, args):
-            is_in_removed_folder = any(
-                Change(REMOVE, folder) in self._usual for folder in change.path.parents
-            )
-            self._check(change, f"{change.verb} {change.path}", is_usual=is_in_removed_folder)
+            # What the fault-free run removes as a whole may be changed in any way.
+            if not any(Change(REMOVE, folder) in self._usual for folder in change.path.parents):
+                self._check(change, f"{change.verb} {change.path}")
 
     def _on_process_event(self, event: str, args: tuple[Any, ...]) -> None:
         if event in _COMMANDS:
             command = args[_COMMANDS[event]]
             parts = command if isinstance(command, list | tuple) else [command]
             words = [word for part in parts for word in os.fsdecode(part).split()]
-            # Only the program is named, since its arguments may hold credentials.
-            self._check(
-                tuple(map(self._steady, words)), f"start {Path(words[0]).name if words else 'a shell'}"
-            )
+            # The arguments are not named, since they may hold credentials. So may a leading `NAME=value`.
+            program = next((Path(word).name for word in words if "=" not in word), "a shell")
+            self._check(tuple(map(self._steady, words)), f"start {program}")
+        elif event in _SIGNALS:
+            receiver, number = args
+            # Signal 0 only asks whether a process exists.
+            if number not in {0, WAKE_UP} and receiver not in self._children:
+                self._check((event, receiver, number), f"send signal {number:d} with {event}")
         elif event == "os.exec":
             self._check_ending(event)
-        elif event.startswith("os.fork"):
-            self._check(event, "fork the process")
         else:
-            process, number = args
-            # Signal 0 only asks whether a process exists.
-            is_harmless = number == 0 or process in self._children
-            self._check(
-                (event, process, number), f"send signal {number:d} to a process", is_usual=is_harmless
-            )
+            self._check(event, "fork the process")
 
     def _steady(self, word: str) -> str:
         """Return a word of a command without what differs between equal runs: ids and temporary files."""
@@ -193,9 +193,9 @@ class Containment:
             return option
         return _VARYING.sub("#", word)
 
-    def _check_ending(self, name: str) -> None:
+    def _check_ending(self, name: str, *args: object) -> None:
         if os.getpid() == self._pid:  # a child process may end
-            self._check(name, f"end the process with {name}")
+            self._check((name, *args), f"end the process with {name}")
 
     # Hooks ----------------------------------------------------------------------------------------------
 
@@ -214,7 +214,7 @@ class Containment:
         self._stack.enter_context(ImportWatcher(list(_UNGUARDED), partial(self._wrap_native, patches)))
 
     def _end(self, name: str, original: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-        self._check_ending(name)
+        self._check_ending(name, *args)
         return original(*args, **kwargs)
 
     def _popen(self, original: Callable[..., Any], process: Any, /, *args: Any, **kwargs: Any) -> None:

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from sagaproof._sandbox.call_sites import frames_of, is_of_user
 
-_WAKE_UP: Final = getattr(signal, "SIGURG", None)  # not on Windows
+WAKE_UP: Final = getattr(signal, "SIGURG", None)  # not on Windows
 
 
 class SagaStopped(BaseException):
@@ -46,23 +46,23 @@ def stop_because(why: str) -> type[SagaStopped]:
 def raise_in(thread: int, error: type[BaseException]) -> None:
     """Raise an exception in a thread as soon as it runs Python code. See also `wakeable`."""
     ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(error))
-    if _WAKE_UP and thread == threading.main_thread().ident and signal.getsignal(_WAKE_UP) is _wake_up:
-        signal.pthread_kill(thread, _WAKE_UP)
+    if WAKE_UP and thread == threading.main_thread().ident and signal.getsignal(WAKE_UP) is _wake_up:
+        signal.pthread_kill(thread, WAKE_UP)
 
 
 @contextmanager
 def wakeable() -> Iterator[None]:
     """Let `raise_in` also end a blocking call of the main thread, with a signal that is ignored otherwise."""
     is_main = threading.current_thread() is threading.main_thread()
-    if not _WAKE_UP or not is_main or signal.getsignal(_WAKE_UP) is not signal.SIG_DFL:
+    if not WAKE_UP or not is_main or signal.getsignal(WAKE_UP) is not signal.SIG_DFL:
         yield
         return
-    signal.signal(_WAKE_UP, _wake_up)
+    signal.signal(WAKE_UP, _wake_up)
     try:
         yield
     finally:
-        if signal.getsignal(_WAKE_UP) is _wake_up:
-            signal.signal(_WAKE_UP, signal.SIG_DFL)
+        if signal.getsignal(WAKE_UP) is _wake_up:
+            signal.signal(WAKE_UP, signal.SIG_DFL)
 
 
 def _wake_up(_number: int, _frame: FrameType | None) -> None:

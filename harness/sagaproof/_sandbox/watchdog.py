@@ -222,6 +222,13 @@ class Watchdog:
             self._alarm = ThreadAlarm(self._tick_from_outside, every_s)
             self._alarm.start()
 
+    def replace_lost_alarm(self) -> None:
+        """Go on with a thread if an earlier run has taken the timer for itself."""
+        if isinstance(self._alarm, SignalAlarm) and self._alarm.is_lost():
+            self._alarm.stop()
+            self._alarm = ThreadAlarm(self._tick_from_outside, min(_TICK_S, self.limit_s / 4))
+            self._alarm.start()
+
     @property
     def real_waits(self) -> tuple[RealWait, ...]:
         """The sites that waited in real time in any run. Waits shorter than 50 ms are not seen."""
@@ -233,10 +240,6 @@ class Watchdog:
 
     def begin(self, above: int = 0) -> None:
         """Watch everything that the caller, or the frame this many `above` it, calls from now on."""
-        if isinstance(self._alarm, SignalAlarm) and self._alarm.is_lost():
-            self._alarm.stop()
-            self._alarm = ThreadAlarm(self._tick_from_outside, min(_TICK_S, self.limit_s / 4))
-            self._alarm.start()
         self._base = sys._getframe(1 + above)  # noqa: SLF001  # documented, in spite of its name
         self._thread = get_ident()
         self.hung_at = ""
