@@ -54,7 +54,7 @@ def _line(incoming):
     return line.rstrip(b"\r\n")
 
 
-def http(incoming, failure):
+def http(incoming, failure, body=ERROR_BODY):
     length = 0
     while line := _line(incoming):
         if line.lower().startswith(b"content-length:"):
@@ -64,7 +64,12 @@ def http(incoming, failure):
         yield failure
         return
     head = f"HTTP/1.1 {failure} Failed\r\nContent-Type: application/json\r\nConnection: close\r\n"
-    yield f"{head}Content-Length: {len(ERROR_BODY)}\r\n\r\n{ERROR_BODY}".encode()
+    yield f"{head}Content-Length: {len(body)}\r\n\r\n{body}".encode()
+
+
+def github(incoming, failure):
+    message = {401: "Bad credentials", 404: "Not Found"}.get(failure, "failed")
+    return http(incoming, failure, json.dumps({"message": message}))
 
 
 def redis(incoming, failure):

@@ -1,6 +1,7 @@
 """Each row of the client table fails like the real library does against a loopback server."""
 
 import asyncio
+import math
 import smtplib
 import urllib.request
 from contextlib import closing
@@ -10,6 +11,7 @@ import aiohttp
 import aiosmtplib
 import boto3
 import botocore.config
+import github
 import httpx
 import httpx2
 import kubernetes.client
@@ -77,6 +79,19 @@ def call_kubernetes(port, timeout, method="create_namespace", argument=None):
     return getattr(api, method)(argument or kubernetes.client.V1Namespace(), _request_timeout=(5, timeout))
 
 
+def call_github(port, timeout, *, edits=False):
+    client = github.Github(
+        auth=github.Auth.Token("made-up"),
+        base_url=url(port),
+        timeout=math.ceil(timeout),
+        retry=github.GithubRetry(total=1),  # like the default, with fewer attempts
+        lazy=True,
+    )
+    with closing(client):
+        repository = client.get_repo("shop/shop")
+        return repository.get_issue(1).edit(title="Late") if edits else repository.create_issue("Late")
+
+
 def call_slack(port, timeout, kind=slack_sdk.WebClient):
     client = kind("xoxb-made-up", f"{url(port)}/", timeout=timeout, retry_handlers=[])
     return client.chat_postMessage(channel="C1", text="hello")
@@ -133,6 +148,7 @@ CLIENTS = {
     "twilio": (twilio.rest.Client, HTTP, call_twilio),
     "botocore": (boto3.client, HTTP, call_botocore),
     "kubernetes": (kubernetes.client.CoreV1Api, HTTP, call_kubernetes),
+    "github": (github.Repository.Repository.create_issue, failing_servers.github, call_github),
     "slack_sdk": (slack_sdk.WebClient.chat_postMessage, HTTP, call_slack),
     "slack_sdk.async": (AsyncWebClient.chat_postMessage, HTTP, partial(call_slack, kind=AsyncWebClient)),
     "redis": (redis.Redis.set, failing_servers.redis, call_redis),
@@ -143,7 +159,9 @@ CLIENTS = {
 }
 FAILURES = ["refused", "timeout", "reset", 401, 403, 422, 429, 503]
 CASES = [(name, failure) for name in CLIENTS for failure in FAILURES]
-CASES += [(name, status) for name in ("stripe", "kubernetes") for status in (400, 402, 404, 409, 500)]
+CASES += [
+    (name, status) for name in ("stripe", "kubernetes", "github") for status in (400, 402, 404, 409, 500)
+]
 
 
 @pytest.fixture(autouse=True)
@@ -214,6 +232,14 @@ def test_a_request_that_the_library_repeats_fails_like_it(name, failure):
     with serving(HTTP, failure) as port:
         expected = ending(lambda: call(port, 0.1 if failure == "timeout" else 20))
     assert ending(lambda: client_of(real).fail(outcome(failure), target, 7)) == expected
+
+
+@pytest.mark.parametrize("failure", ["timeout", 503])
+def test_pygithub_does_not_repeat_an_edit(failure):
+    with serving(failing_servers.github, failure) as port:
+        expected = ending(lambda: call_github(port, 1 if failure == "timeout" else 20, edits=True))
+    target = Target.call("github", "Issue.edit")
+    assert ending(lambda: client_of(github.Issue.Issue).fail(outcome(failure), target, 7)) == expected
 
 
 def test_every_row_is_compared_with_its_library():

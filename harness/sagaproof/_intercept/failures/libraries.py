@@ -55,6 +55,11 @@ _KUBERNETES_METHODS: Final = {
     "replace": "PUT",
 }
 """The HTTP methods that urllib3 repeats, by the first word of the client's method."""
+_GITHUB_ERRORS: Final = {401: "BadCredentialsException", 404: "UnknownObjectException"}
+_PYGITHUB: Final = tuple(
+    f"github.{name}" for name in ("Github", "GithubException", "GithubObject", "MainClass", "Requester")
+)
+"""Its client, and the modules of its base classes. A user's own module may be called `github` too."""
 _SLACK_CODES: Final = {401: "invalid_auth", 403: "missing_scope", 404: "not_found", 429: "ratelimited"}
 _ASYNC_SLACK: Final = (
     "slack_sdk.web.async_base_client",
@@ -167,6 +172,21 @@ def kubernetes_error(failed: FailedCall) -> Any:
     return error
 
 
+def github_error(failed: FailedCall) -> Any:
+    """Return what PyGithub raises. It lets the errors of requests through."""
+    errors = import_module("requests.exceptions")
+    # By default it repeats every request but a PATCH, and requests then wraps the last error.
+    is_repeated = failed.target.method != "PATCH" and not failed.method_name.startswith(("edit", "update"))
+    if is_repeated and failed.failure is Failure.TIMEOUT:
+        return errors.ConnectionError(urllib3_error(failed, "PUT"))
+    if failed.failure is not None:
+        return requests_error(failed)
+    if is_repeated and failed.status >= 500:
+        return errors.RetryError(urllib3_error(failed))
+    kind = getattr(import_module("github"), _GITHUB_ERRORS.get(failed.status, "GithubException"))
+    return kind(failed.status, {"message": failed.message}, failed.headers)
+
+
 def slack_error(transport_error: Callable[[FailedCall], Any], failed: FailedCall) -> Any:
     """Return what a client of Slack raises. It lets the errors of its HTTP client through."""
     if failed.failure is not None:
@@ -241,6 +261,7 @@ LIBRARIES: Final = (
     Library("twilio", ("twilio",), twilio_error),
     Library("botocore", ("botocore", "boto3"), botocore_error),
     Library("kubernetes", ("kubernetes",), kubernetes_error),
+    Library("github", _PYGITHUB, github_error),
     Library("slack_sdk", _ASYNC_SLACK, partial(slack_error, aiohttp_error)),
     Library("slack_sdk", ("slack_sdk",), partial(slack_error, urllib_error)),
     _http("requests", requests_error, requests_response),
