@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
@@ -13,6 +14,7 @@ from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import Core, describe_error, json_copy
 from sagaproof.saga._engine.pivot import Objection, pivot_refusal, unsettled_reason
 from sagaproof.saga._journal.keys import UNDO_SUFFIX, id_problem, key_of_read, keys_of_write
+from sagaproof.saga._journal.spent_keys import SpentKey, is_remembered, retired_keys
 from sagaproof.saga._journal.state import StepState, UndoState
 from sagaproof.saga._tools.result import Outcome, Result, refused
 from sagaproof.saga._tools.schema import BadArguments
@@ -172,7 +174,7 @@ async def _admit_write(
     # Repeats come before the rules: a refusal says "not applied", which may be false for the earlier call.
     if repeated := await match_arguments(core, call_id, tool, args, admitted.kwargs):
         return repeated
-    if refusal := await _refuse_if_in_doubt(core, tool):
+    if refusal := await _refuse_if_in_doubt(core, tool, call_id):
         return refusal
     if refusal := await _refuse_by_rules(core, tool, args, call_id):
         return refusal
@@ -201,19 +203,22 @@ def _refuse_if_over(core: Core) -> Result | None:
     return refused(f"saga {core.state.id!r} {how} and accepts no more calls")
 
 
-async def _refuse_if_in_doubt(core: Core, tool: Tool) -> Result | None:
-    """Refuse a keyed write while the service may remember a deleted run that left unknown effects.
+async def _refuse_if_in_doubt(core: Core, tool: Tool, call_id: str) -> Result | None:
+    """Refuse a write while the service may remember its key from a deleted run, with an unknown effect.
 
     The old key could return a charge that was refunded, and a new key could repeat one that was not.
     """
     if not tool.keyed or tool.cls is EffectClass.CONVERGENT:
         return None
     spent = await core.spent_keys()
-    if not any(since is not None and core.is_key_valid(tool, since) for since in spent.values()):
+    retired = retired_keys(spent)
+    in_doubt = {key for key in retired if is_remembered(spent[key], tool, core.config.clock())}
+    key, _ = keys_of_write(core.state.id, call_id, retired - in_doubt)
+    if key not in in_doubt:
         return None
     return refused(
-        f"{tool.name} was not called: an earlier run of saga {core.state.id!r} was settled manually and then "
-        "deleted, so it is unknown which of its effects remain. If this is a new request, use another saga id"
+        f"{tool.name} was not called: a deleted run of saga {core.state.id!r} made this call, and it is "
+        "unknown whether its effect remains. If this is a new request, use another saga id"
     )
 
 
@@ -300,10 +305,11 @@ async def write_intent(
 ) -> AdmittedCall | Result:
     """Journal the intent of a call, with the extra fields `more`, and mark it as in flight."""
     tool = admitted.tool
-    key, undo_key = keys_of_write(core.state.id, call_id, await core.spent_keys())
+    spent = await core.spent_keys()
+    key, undo_key = keys_of_write(core.state.id, call_id, retired_keys(spent))
     if "approval" in more:  # use the key that was approved
         key = core.state.questions[more["approval"]].package["question"]["key"]
-    body = {
+    body: dict[str, Any] = {
         "call_id": call_id,
         "tool": tool.name,
         "cls": int(tool.cls),
@@ -314,6 +320,8 @@ async def write_intent(
         "at": core.config.clock(),
         **more,
     }
+    if tool.cls.is_undone:
+        body |= _key_fields(tool, spent.get(key), body["at"])
     if core.unreported:
         # On recovery, an intent implies that the agent received all earlier results but these.
         body["unheard"] = sorted(core.unreported)
@@ -324,3 +332,14 @@ async def write_intent(
     core.in_flight.add(call_id)
     admitted.step = core.state.steps[call_id]
     return admitted
+
+
+def _key_fields(tool: Tool, earlier: SpentKey | None, now: float) -> dict[str, Any]:
+    """Return the intent's fields for `prune`, which has no tools, and for an undo after `earlier` is gone."""
+    lifetime = tool.key_lifetime_s if tool.keyed else 0
+    fields: dict[str, Any] = {}
+    if lifetime is not None and math.isfinite(lifetime):  # JSON has no infinity
+        fields["key_lifetime_s"] = lifetime
+    if earlier is not None and is_remembered(earlier, tool, now):
+        fields["inherited"] = True
+    return fields

@@ -11,6 +11,7 @@ from sagaproof.saga._engine.escalation import send_to_desk
 from sagaproof.saga._engine.pivot import pivot_view
 from sagaproof.saga._engine.summary import steps_of
 from sagaproof.saga._journal.keys import desk_key_field, join_key, keys_of_write
+from sagaproof.saga._journal.spent_keys import retired_keys
 from sagaproof.saga._journal.state import Question, question_name
 from sagaproof.saga._tools.result import Outcome, Result, refused
 from sagaproof.saga.journal import to_text
@@ -126,7 +127,7 @@ async def _find_or_ask(core: Core, tool: Tool, args: dict[str, Any], call_id: st
         return refused(f"call id {call_id!r} was used before, {earlier_call}. Use a unique id for each call")
     number = 1 + sum(question.call_id == call_id for question in core.state.questions)
     spent = await core.spent_keys()
-    key, _ = keys_of_write(core.state.id, call_id, spent)
+    key, _ = keys_of_write(core.state.id, call_id, retired_keys(spent))
     package = approval_package(core, tool, args, call_id, key)
     body = {"call_id": call_id, "tool": tool.name, "args": json_copy(args), "number": number, "at": now}
     body |= desk_key_field(core.state.id, question_name(call_id, number), spent)

@@ -54,6 +54,10 @@ def _may_be_sent_again(core: Core, tool: Tool, step: StepState) -> bool:
 
 async def _needs_undo(core: Core, tool: Tool, step: StepState) -> bool:
     """Return whether to send the undo: the effect exists, or an undo by key would fence it."""
+    if step.is_inherited and core.state.decision is None:  # a person who decides was warned by the case
+        why = "the effect may belong to a deleted run of this saga, which kept it"
+        await _record_undo_failure(core, step, why, 0, is_unknown=False)
+        return False
     cannot_verify = tool.still_stands is None or step.is_unsettled
     # After the key has expired, an undo by key finds nothing even if the effect exists.
     if tool.undo_by_key and not core.is_key_valid(tool, step.at) and cannot_verify:

@@ -171,7 +171,7 @@ class Core:
     async def spent_keys(self) -> SpentKeys:
         """Return the keys that deleted runs of this id have spent; none if the journal keeps none.
 
-        They are read once the saga exists. It is not pruned while it is open, so they cannot change.
+        They are read once the saga exists. It is not pruned while it is open, so none can be added.
         """
         read = getattr(self.config.journal, "spent_keys", None)
         if read is None:

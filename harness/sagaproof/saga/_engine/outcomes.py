@@ -168,6 +168,8 @@ async def record_outcome(
         body["partial"] = True
     if is_late:
         body["untold"] = True
+    if step.key_lifetime_s:
+        body["at"] = core.config.clock()  # see `spent_keys_of`
     try:
         await _write_outcome(core, body)
     except JournalError:

@@ -41,8 +41,20 @@ def case_of(core: Core, cause: str | None) -> Case:
         decisions=[decided.line for decided in state.decisions],
         missed=[redactor.fields(note.body) for note in missed_calls(state)],
     )
-    case = replace(case, todo=(*case.todo, *doubtful_restores(state)))
+    case = replace(case, todo=(*_inherited_warnings(state), *case.todo, *doubtful_restores(state)))
     return redactor.case(case.to_json())
+
+
+def _inherited_warnings(state: SagaState) -> Iterator[str]:
+    """Yield a warning for each effect that may be a deleted run's. Any case can lead to its undo."""
+    for step in state.steps.values():
+        may_stand = step.outcome is not Outcome.FAILED and step.undo_state is not UndoState.UNDONE
+        if step.is_inherited and may_stand and not step.handled:
+            yield (
+                f"{step.call_id}: first check whether the effect of {step.tool} (key {step.key}) belongs to "
+                "an earlier, deleted run of this saga, which kept it and may have completed. If so, do not "
+                'undo it as described below, and decide "accept". Deciding "retry" undoes it.'
+            )
 
 
 def steps_of(core: Core) -> tuple[CaseStep, ...]:

@@ -134,7 +134,7 @@ CREATE INDEX bounds ON record (kind, saga) WHERE kind = 'started' OR kind = 'clo
 {LEASE_TABLE}
 {COUNT_TRIGGER}
 {";".join(SAGA_TABLE)};
-{SPENT_KEY_TABLE};
+{";".join(SPENT_KEY_TABLE)};
 PRAGMA application_id = {APPLICATION_ID};
 PRAGMA user_version = {VERSION};
 """
@@ -171,7 +171,8 @@ def open_file(path: str) -> sqlite3.Connection:
         _set_durable(connection, path)
         _migrate(connection)
         # Not part of the version: earlier releases ignore the table, and can still open the file.
-        connection.execute(SPENT_KEY_TABLE)
+        for statement in SPENT_KEY_TABLE:
+            connection.execute(statement)
     except sqlite3.OperationalError as error:
         connection.close()
         raise JournalError(f"the journal {path} cannot be opened: {error}") from error

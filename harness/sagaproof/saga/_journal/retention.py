@@ -26,7 +26,11 @@ _IS_UNTOUCHED: Final = (
     "SELECT 1 FROM saga WHERE closed_at = ? AND id = ? "
     "AND NOT EXISTS (SELECT 1 FROM lease WHERE lease.saga = saga.id)"
 )
-_SPEND: Final = "INSERT OR REPLACE INTO spent_key (saga, key, in_doubt_since) VALUES (?, ?, ?)"
+_SPEND: Final = (
+    "INSERT OR REPLACE INTO spent_key (saga, key, state, used_at, keep_s, expires_at) "
+    "VALUES (?, ?, ?, ?, ?, ?)"
+)
+_EXPIRED: Final = "SELECT saga, key FROM spent_key WHERE expires_at < ? LIMIT ?"
 
 
 class Retention(WriteOffTable):
@@ -41,7 +45,8 @@ class Retention(WriteOffTable):
 
         A saga that is open, parked or unreadable, or whose case is not settled, is kept. It is safe to
         interrupt this, and to call it while sagas run. The keys of undone calls are kept, so that a later run
-        of the same id gets new ones.
+        of the same id gets new ones. Those of effects left in place are kept until their `key_lifetime_s` has
+        passed, so that a later run does not undo these effects.
 
         Args:
             older_than: Make it longer than any request can be redelivered. The id of a deleted saga is
@@ -56,8 +61,10 @@ class Retention(WriteOffTable):
             raise SagaMisuse(
                 f"older_than={older_than!r} is not a positive timedelta. Pass one, such as timedelta(days=90)"
             )
-        count = 0
-        for batch in self._closed_before(time.time() - older_than.total_seconds()):
+        count, now = 0, time.time()
+        if not dry_run:
+            self._delete_expired_keys(now)
+        for batch in self._closed_before(now - older_than.total_seconds()):
             spent = {saga: self._spent_if_finished(saga) for _, saga in batch}
             with self.transaction("could not delete finished sagas") as connection:
                 for closed_at, saga in batch:
@@ -69,9 +76,17 @@ class Retention(WriteOffTable):
                         continue
                     count += 1
                     if not dry_run:
-                        connection.executemany(_SPEND, [(saga, *entry) for entry in keys.items()])
+                        connection.executemany(_SPEND, _key_rows(saga, keys, closed_at, now))
                         connection.execute("DELETE FROM record WHERE saga = ?", (saga,))
         return count
+
+    def _delete_expired_keys(self, now: float) -> None:
+        while True:
+            with self.transaction("could not delete expired keys") as connection:
+                batch = connection.execute(_EXPIRED, (now, _BATCH)).fetchall()
+                connection.executemany("DELETE FROM spent_key WHERE saga = ? AND key = ?", batch)
+            if len(batch) < _BATCH:
+                return
 
     def _closed_before(self, cutoff: float) -> Iterator[list[tuple[float, str]]]:
         after = (-math.inf, "")
@@ -94,3 +109,11 @@ class Retention(WriteOffTable):
         if has_open_case or not state.is_closed:
             return None
         return spent_keys_of(saga, records)
+
+
+def _key_rows(saga: str, keys: SpentKeys, closed_at: float, now: float) -> Iterator[tuple[object, ...]]:
+    for key, entry in keys.items():
+        # Not from `used_at`, which is by the runtime's clock: `closed_at` and `now` are by the system's.
+        expires_at = None if entry["keep_s"] is None else closed_at + entry["keep_s"]
+        if expires_at is None or expires_at >= now:
+            yield saga, key, entry["state"], entry["used_at"], entry["keep_s"], expires_at

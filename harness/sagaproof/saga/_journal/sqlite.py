@@ -27,6 +27,7 @@ from sagaproof.saga._journal.lease_table import IS_CURRENT_LEASE, read_write_off
 from sagaproof.saga._journal.leases import Lease, Machine, ThisMachine
 from sagaproof.saga._journal.retention import Retention
 from sagaproof.saga._journal.saga_table import OPEN_SAGAS
+from sagaproof.saga._journal.spent_keys import SpentKey
 from sagaproof.saga._journal.state import Decided
 from sagaproof.saga.journal import JournalError, Kind, Record, Superseded, UnreadableJournal, to_text
 
@@ -40,7 +41,7 @@ _RELEASE: Final = "DELETE FROM lease WHERE saga = ?"
 _CLAIMED: Final = "SELECT saga, settled IS NOT NULL FROM lease ORDER BY saga"
 _NUMBER: Final = "SELECT number FROM lease WHERE saga = ?"
 _READ: Final = "SELECT number, kind, body, checksum FROM record WHERE saga = ? ORDER BY number"
-_SPENT: Final = "SELECT key, in_doubt_since FROM spent_key WHERE saga = ?"
+_SPENT: Final = "SELECT key, state, used_at, keep_s FROM spent_key WHERE saga = ?"
 _NEWEST: Final = "SELECT saga, number, kind, body, checksum FROM record ORDER BY id DESC LIMIT 32"
 
 _GONE: Final = re.compile("no such (table|column)|has no column")
@@ -195,12 +196,13 @@ class SqliteJournal(Retention):
                 claimed = dict(connection.execute(_CLAIMED).fetchall())
         return [saga for saga in {**found, **claimed} if not claimed.get(saga)]
 
-    def spent_keys(self, saga: str) -> dict[str, float | None]:
+    def spent_keys(self, saga: str) -> dict[str, SpentKey]:
         """Return what `prune` has kept of the deleted runs of a saga id; see `spent_keys_of`."""
         with self._reading():
             connection = self._checked_connection()
             with self._lock:
-                return dict(connection.execute(_SPENT, (saga,)).fetchall())
+                rows = connection.execute(_SPENT, (saga,)).fetchall()
+        return {key: SpentKey(state=state, used_at=at, keep_s=keep_s) for key, state, at, keep_s in rows}
 
     def clear(self) -> None:
         """Delete all sagas, including open ones, so that a test can reuse the journal."""

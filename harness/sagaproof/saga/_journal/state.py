@@ -157,6 +157,9 @@ class StepState:
     is_replaced: bool = False  # reissued as another step on a person's decision
     place: int = 0  # its place in the order of effects, as a count of records
     unordered_until: int = 0  # it may have been applied after any step with a place below this
+    key_lifetime_s: float | None = None  # 0: the service ignores keys; None: no limit, or not recorded
+    outcome_at: float | None = None  # recorded only with a `key_lifetime_s`
+    is_inherited: bool = False  # the service may have returned an effect that a deleted run kept
 
     @property
     def is_unsettled(self) -> bool:
@@ -274,6 +277,8 @@ def _intent(state: SagaState, body: dict[str, Any]) -> None:
         decision=body.get("decision", 0),
         again=body.get("again"),
         place=state.number,
+        key_lifetime_s=body.get("key_lifetime_s"),
+        is_inherited=body.get("inherited", False),
     )
     state.steps[step.call_id] = state.unsettled[step.call_id] = step
     if state.unreported:  # a new call implies that earlier results arrived, except those that it lists
@@ -291,7 +296,7 @@ def _outcome(state: SagaState, body: dict[str, Any]) -> None:
     step = state.steps[body["call_id"]]
     step.outcome = _OUTCOMES[body["outcome"]]
     step.response, step.ref, step.error = body["answer"], body["ref"], body["error"]
-    step.partial = body.get("partial", False)
+    step.partial, step.outcome_at = body.get("partial", False), body.get("at")
     goes_on = state.decision is not None and state.decision.choice == "go on"
     step.is_resolved_late = body.get("untold", False) or goes_on
     if step.outcome is not Outcome.UNKNOWN:
