@@ -32,6 +32,11 @@ class Model(BaseModel):
         """Build a model from a mapping."""
         return cls.parse_obj(values)
 
+    @classmethod
+    def model_validate_json(cls, text: str) -> Self:
+        """Build a model from JSON."""
+        return cls.parse_raw(text)
+
     def model_copy(self, *, update: Mapping[str, Any] | None = None) -> Self:
         """Copy the model with some fields changed. Nothing is validated."""
         return self.copy(update=update)

@@ -141,6 +141,60 @@ def expect_reports_and_options_to_be_validated(theirs):
     assert "faults = 9 is not valid" in rejected.stderr
 
 
+NEWS = """
+import httpx
+
+
+def subscribe(email):
+    httpx.post("https://news.test/members", json={"email": email}, timeout=5)
+"""
+
+TEST_NEWS = """
+import news
+from sagaproof import explore, observed, write
+
+
+def test_plain(respx_mock):
+    respx_mock.post("https://news.test/members").respond(201)
+    news.subscribe("ada@example.test")
+
+
+@explore(saga=news.subscribe, systems=[observed("https://news.test", writes=[write("POST /members")])])
+def test_explored(respx_mock):
+    respx_mock.post("https://news.test/members").respond(201)
+    news.subscribe("ada@example.test")
+"""
+
+
+def expect_a_problem_in_every_format(theirs):
+    """The audit and `@explore` print a problem, write it to each kind of file, and read those files again."""
+    (theirs.folder / "news.py").write_text(NEWS, encoding="utf-8")
+    (theirs.folder / "test_news.py").write_text(TEST_NEWS, encoding="utf-8")
+    for out, arguments in {
+        "audit": ("--saga-audit", "test_news.py::test_plain"),
+        "explore": ("test_news.py::test_explored",),
+    }.items():
+        command = ("pytest", "--no-cov", *arguments)
+        outputs = (f"--saga-report={out}", f"--saga-junit={out}/junit.xml", f"--saga-markdown={out}/pr.md")
+        for verbosity in ("-q", "-v"):
+            ran = theirs.run(*command, verbosity, *outputs)
+            assert (ran.returncode, ran.stderr) == (1, ""), ran.stdout + ran.stderr
+            assert "ignored-failure" in ran.stdout
+        baseline = f"{out}/baseline.toml"
+        theirs.run(*command, f"--saga-write-baseline={baseline}")
+        for name in ("report.json", "report.html", "console.txt", "junit.xml", "pr.md", "baseline.toml"):
+            assert "ignored-failure" in (theirs.folder / out / name).read_text(encoding="utf-8"), name
+
+        entries = (theirs.folder / baseline).read_text(encoding="utf-8")
+        (theirs.folder / baseline).write_text(entries.replace('reason = ""', 'reason = "known"'), "utf-8")
+        accepted = theirs.run(*command, f"--saga-baseline={baseline}")
+        assert accepted.returncode == 0, accepted.stdout + accepted.stderr
+        shown = theirs.run("sagaproof", "report", out)
+        assert "ignored-failure" in shown.stdout, shown.stderr
+        compared = theirs.run("sagaproof", "report", "--diff", out, out, "--json")
+        assert json.loads(compared.stdout), compared.stderr
+
+
 @pytest.mark.parametrize("release", releases(in_ci=0))
 def test_their_tests_pass_with_the_oldest_that_we_allow(
     release: str, theirs: Callable[..., Any], lowest: Callable[[str], str]
@@ -153,6 +207,7 @@ def test_their_tests_pass_with_the_oldest_that_we_allow(
     assert "undo code not reached: src/inn/right.py:38\n" in said, "of a measurement of our own"
     expect_a_suggestion(repo)
     expect_reports_and_options_to_be_validated(repo)
+    expect_a_problem_in_every_format(repo)
     assert repo.run("sagaproof", "run", "--help").returncode == 0
 
     # The features that need more say so, and work with the oldest version that they ask for.
@@ -164,6 +219,7 @@ def test_their_tests_pass_with_the_oldest_that_we_allow(
         assert refused.returncode == 3
         assert "error: the runtime sagaproof.saga needs pydantic>=2.8, but 1.10." in refused.stderr
         repo.install("pydantic==2.8.0")
+        expect_a_problem_in_every_format(repo)
     repo.install("hypothesis==6.146.0", "hypothesis-jsonschema==0.23.1")
 
     generated = repo.run(*machine)
