@@ -31,6 +31,7 @@ from sagaproof._model.notice import Notice, harness_error, skipped_checks
 from sagaproof._model.operation import RELAYS, STORE_HOOKS, durable_write
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Phase
+from sagaproof._model.redacted_names import respelled
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._printable import printable
 from sagaproof._report.build.scenario import build_scenario
@@ -141,6 +142,7 @@ def _find_script(subject: Subject, name: str) -> Script:
 
 def _parse_plan(text: str, world: WorldHandle) -> Plan:
     """Parse a plan, allowing operations that exist only once the body runs."""
+    text = respelled(text, " ".join(world.state.operations))
     return Plan.parse(
         text, deferred_operations(Plan.parse(text), world.state.systems) | world.state.operations.keys()
     )

@@ -24,7 +24,9 @@ from sagaproof._model.claim import Claim
 from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._sandbox.greenlet_bridge import bridged
 from sagaproof._wire.declarations import Route
+from sagaproof._wire.url_credentials import redact_urls
 from sagaproof.errors import SagaproofError, UsageError
+from sagaproof.saga.redaction import redact_text
 
 TestCall = Callable[[tuple[Any, ...], dict[str, Any]], None]
 """Is called in place of the test function, with its arguments."""
@@ -429,7 +431,8 @@ def described(error: BaseException) -> str:
     """Return the first line of an exception, and the place in the user's code that raised it."""
     frames = [one for one in traceback.extract_tb(error.__traceback__) if not is_foreign(one.filename)]
     place = f" at {frames[-1].filename}:{frames[-1].lineno}" if frames else ""
-    return f"{type(error).__name__}: {next(iter(str(error).splitlines()), '')}{place}"
+    line = redact_urls(redact_text(next(iter(str(error).splitlines()), "")))
+    return f"{type(error).__name__}: {line}{place}"
 
 
 def not_repeatable(what: str) -> UsageError:

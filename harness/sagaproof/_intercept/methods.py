@@ -19,6 +19,7 @@ from sagaproof._intercept.mocks.calls import observers
 from sagaproof._intercept.mocks.effects import is_accessor
 from sagaproof._intercept.mocks.origins import Origin, ancestry
 from sagaproof._intercept.mocks.patches import real_behind
+from sagaproof._intercept.secret_arguments import with_secret_arguments
 from sagaproof._model.field_paths import read_path
 from sagaproof._sandbox.call_sites import caller_site, is_foreign
 from sagaproof._sandbox.patching import Around, hooked
@@ -140,6 +141,7 @@ class _Service:
         __tracebackhide__ = True
         self._declared_calls += 1
         request = Request(Target.call(self._system.name, name), call.send, params=call.named_arguments())
+        request = with_secret_arguments(request, call)
         if call.is_awaited or name in self._system.awaited_methods:
             return self._call_async(request, call)
 

@@ -24,7 +24,7 @@ class Called(NamedTuple):
     default, a `transport` or SDK that the user configured to retry, or a `framework` that ran the user's code
     again. It is empty if the user's own code did, or if that is unknown.
 
-    `credentials` names the arguments that reports redact because of their place in the request. The history
+    `credentials` has the paths of the arguments that reports redact because of their place. The history
     keeps their values, since a `key` in a query may also tell two calls apart.
 
     In an agent's turn with several tools, `tool` is the one whose function made the call, if that is known.

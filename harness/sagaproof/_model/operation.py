@@ -78,7 +78,8 @@ class Operation:
     `key_lifetime_s` is how long its system remembers an idempotency key. `deletes` lists the writes inside
     the resource that this operation deletes, each with the parameter that names the resource. `vendor` is
     set for the operations of a dialect. If its compensation takes several calls, `undo_parts` has their
-    operations. `batch` is set if the service can refuse single entries of a request.
+    operations. `batch` is set if the service can refuse single entries of a request. Reports use `shown_name`,
+    if it is set, because the name has a credential in it.
     """
 
     system: str
@@ -99,6 +100,7 @@ class Operation:
     vendor: Vendor | None = None
     undo_parts: tuple[str, ...] = ()
     batch: Batch | None = None
+    shown_name: str = ""
     full: str = field(init=False, default="")
 
     def __post_init__(self) -> None:

@@ -17,6 +17,7 @@ from sagaproof._api.report_outputs import Publisher
 from sagaproof._api.subjects import systems_of_test
 from sagaproof._model.operation import event_source
 from sagaproof._model.plan import Plan
+from sagaproof._model.redacted_names import respelled
 from sagaproof._plugin.early_report import live_output
 from sagaproof._search.settings import Accepted, Settings
 from sagaproof._world.system import System
@@ -102,8 +103,9 @@ def select_for_plan(
         )
     systems = [systems_of_test(exploration_of(getattr(item, "obj", None)), options) for item in explored]
     late = deferred_operations(plan, {name for some in systems for name in some})
-    wanted = {injection.point.operation for injection in plan} - late
     known = [_operations(some) for some in systems]
+    names = " ".join(name for operations in known for name in operations)
+    wanted = {respelled(injection.point.operation, names) for injection in plan} - late
     kept = [item for item, operations in zip(explored, known, strict=True) if wanted <= operations]
     if not kept:
         Plan.parse(plan_text, late.union(*known))

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from sagaproof._checks.mistakes import Mistake, accepted_reasons, ids_of
 from sagaproof._model.plan import Plan
+from sagaproof._model.redacted_names import respelled
 from sagaproof._report.findings import exit_code, finding_key
 from sagaproof._report.problems import problems_of, reason_of_findings
 from sagaproof._report.schema import FindingPart, GatePart, ProblemPart, Report, ScenarioPart
@@ -47,17 +48,20 @@ class Known(NamedTuple):
 
     def fits(self, finding: FindingPart, name: str) -> bool:
         """Return whether the entry matches a finding of the scenario `name`."""
+        where = " + ".join(finding.where)
         return (
             self.check == finding.check
             and self.covers(name)
             and self.claim in {None, finding.claim or ""}
-            and (self.where is None or _classes(self.where) == _classes(" + ".join(finding.where)))
-            and (self.plan is None or _canonical(self.plan) == finding.plan)
+            and (self.where is None or _classes(respelled(self.where, where)) == _classes(where))
+            and (self.plan is None or respelled(_canonical(self.plan), finding.plan) == finding.plan)
         )
 
     def lists(self, operation: str) -> bool:
         """Return whether the entry accepts its problem at an operation."""
-        return self.operations is None or operation in self.operations
+        return self.operations is None or any(
+            respelled(one, operation) == operation for one in self.operations
+        )
 
     def is_found_in(self, scenario: ScenarioPart) -> bool:
         """Return whether a scenario has the problem, even at other locations, or a matching finding."""

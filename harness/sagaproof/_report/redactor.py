@@ -1,4 +1,4 @@
-"""Remove credentials from campaign results before any report is rendered.
+"""Remove credentials from campaign results, and cut long values, before any report is rendered.
 
 Histories are redacted before formatting, which truncates values and drops their names. The finished texts are
 redacted too, because checks and errors quote values.
@@ -10,19 +10,29 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from typing import Any, Final, Self, TypeVar
 
-from sagaproof._model.event import Called
+from sagaproof._checks.fate.derive import share_fates
+from sagaproof._model.event import Applied, Called
+from sagaproof._model.field_paths import read_path
 from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
 from sagaproof._model.notice import Notice
+from sagaproof._report.cutting import cut, cut_text
 from sagaproof._report.formatting import to_json_value
 from sagaproof._search.campaign import Campaign
 from sagaproof._validation import Model
-from sagaproof.saga.redaction import REDACTED, redact_data, redact_text, secrets_in
+from sagaproof._wire.url_credentials import redact_urls, url_credentials
+from sagaproof.saga.redaction import REDACTED, is_secret, redact_data, redact_text, secrets_in
 
 Part = TypeVar("Part", bound=Model)
 
 _DEPTH_MAX: Final = 24
-_USER_DATA: Final = frozenset({"args", "body", "record", "before", "after", "key", "text", "detail", "error"})
+_PROSE_MAX: Final = 20_000
+"""The length of a finished text, which may be a traceback."""
+
+_LABELS: Final = ("name", "key")
+_USER_DATA: Final = frozenset(
+    {"args", "body", "record", "before", "after", "key", "text", "detail", "error", "raised"}
+)
 """The fields of events, and of the tuples inside them, that come from the user's code."""
 
 _IDENTIFIERS: Final = frozenset(
@@ -67,15 +77,58 @@ class Redactor:
         self._subject = subject if redact_text(subject, self._names) != subject else ""
         self._texts: dict[str, str] = {}
         self._copies: dict[History, History] = {}
+        self._cuts: dict[int, tuple[Any, Any]] = {}
+        self._shown_names: dict[str, str] = {}
         values: set[str] = set()
         public = {subject}
+        refs: set[str | None] = set()
+        data: dict[int, Any] = {}  # by identity, because the events of a call share its arguments
         for history in histories:
-            public.update(history.operations)
+            for full, operation in history.operations.items():
+                public.add(operation.shown_name or full)
+                if operation.shown_name:
+                    self._shown_names[operation.name] = operation.shown_name
             for event in (*history.events, *history.logs):
-                values |= secrets_in(to_json_value(_data_of(event)), self._names)
+                data.update((id(value), value) for value in _data_of(event))
             for called in history.of(Called):
-                values.update(str(called.args[name]) for name in called.credentials if name in called.args)
+                found = (read_path(called.args, path) for path in called.credentials)
+                values.update(str(value) for value in found if value is not None)
+            refs.update(applied.effect.ref for applied in history.of(Applied))
+        # An id that a service has returned is no credential, however random it looks in a later path.
+        values -= refs
+        for value in data.values():
+            values |= self._secrets_in(to_json_value(self._cut(value)))
         self._values = [value for value in values if not any(value in name for name in public)]
+
+    def _secrets_in(self, value: Any) -> set[str]:
+        """Collect the credentials in a JSON value: in secret fields, in labelled records and in URLs."""
+        found = secrets_in(value, self._names)
+        pending = [value]
+        while pending:
+            item = pending.pop()
+            if isinstance(item, str):
+                found |= url_credentials(item)
+            elif isinstance(item, list):
+                pending += item
+            elif isinstance(item, dict):
+                pending += item.values()
+                found.update(item[name] for name in self._labelled(item) if isinstance(item[name], str))
+        return found
+
+    def _labelled(self, record: Mapping[Any, Any]) -> list[Any]:
+        """Return the fields that another one calls secret, as in `{"name": "DB_PASSWORD", "value": ...}`."""
+        names = [name for name in record if isinstance(name, str)]
+        labels = (record[name] for name in names if name.lower().endswith(_LABELS))
+        # A label is one word. "Password reset" is the name of something else.
+        words = (label for label in labels if isinstance(label, str) and " " not in label)
+        if any(is_secret(word, self._names) or word.endswith(("_TOKEN", "_KEY")) for word in words):
+            return [name for name in names if name.lower().endswith("value")]
+        return []
+
+    def _cut(self, value: Any) -> Any:
+        if id(value) not in self._cuts:
+            self._cuts[id(value)] = (value, cut(value))  # the original is kept, so that its id stays unique
+        return self._cuts[id(value)][1]
 
     @classmethod
     def of(cls, campaign: Campaign) -> Self:
@@ -89,8 +142,15 @@ class Redactor:
         """Redact free text."""
         if text not in self._texts:
             parts = text.split(self._subject) if self._subject else [text]
-            self._texts[text] = self._subject.join(redact_text(p, self._names, self._values) for p in parts)
+            parts = [redact_text(self._renamed(part), self._names, self._values) for part in parts]
+            self._texts[text] = self._subject.join(map(redact_urls, parts))
         return self._texts[text]
+
+    def _renamed(self, text: str) -> str:
+        # The longest go first, because the name of an undo may contain that of its write.
+        for name in sorted(self._shown_names, key=len, reverse=True):
+            text = text.replace(name, self._shown_names[name])
+        return text
 
     def data(self, value: Any, depth: int = _DEPTH_MAX) -> Any:
         """Redact arguments or rows. What has no credential in it is returned unchanged."""
@@ -98,6 +158,7 @@ class Redactor:
             return value
         if isinstance(value, Mapping):
             fields = {name: self._field(name, inner, depth) for name, inner in value.items()}
+            fields.update((name, _Hidden(REDACTED, value[name])) for name in self._labelled(value))
             return value if all(fields[name] is inner for name, inner in value.items()) else fields
         if isinstance(value, list | tuple):
             items = [self.data(inner, depth - 1) for inner in value]
@@ -140,6 +201,7 @@ class Redactor:
             redacted.events = [self._event(event) for event in history.events]
             redacted.logs = tuple(map(self._event, history.logs))
             redacted.twin = self._history(history.twin)
+            share_fates(redacted, history)
         return self._copies[history]
 
     def _event(self, event: Any) -> Any:
@@ -148,7 +210,16 @@ class Redactor:
         if not hasattr(event, "_fields"):
             return tuple(map(self._event, event))
         fields = zip(event._fields, event, strict=True)
-        return type(event)(*(self.data(v) if name in _USER_DATA else self._event(v) for name, v in fields))
+        return type(event)(
+            *(self.data(self._cut(v)) if name in _USER_DATA else self._event(v) for name, v in fields)
+        )
+
+    def scenario(self, part: Part) -> Part:
+        """Return the report of a scenario with its free text and the names of its operations redacted."""
+        part = self.part(part)
+        if self._shown_names:  # they are also in identifiers, such as plans
+            part = part.model_validate_json(self._renamed(part.model_dump_json()))
+        return part
 
     def part(self, part: Part) -> Part:
         """Return a part of a report with all of its free text redacted."""
@@ -159,7 +230,7 @@ class Redactor:
             return self.part(value)
         if isinstance(value, tuple):
             return tuple(map(self._shown, value))
-        return self.text(value) if isinstance(value, str) else value
+        return self.text(cut_text(value, _PROSE_MAX)) if isinstance(value, str) else value
 
 
 def _data_of(event: Any) -> list[Any]:

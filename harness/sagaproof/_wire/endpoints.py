@@ -11,10 +11,12 @@ from typing import Any, Final, NamedTuple
 from sagaproof._model.fault import BATCH, FORWARDED, NO_HTTP
 from sagaproof._model.field_paths import read_path
 from sagaproof._model.operation import UPDATE, EffectClass, Operation
+from sagaproof._model.redacted_names import redacted_name
 from sagaproof._wire.aws import AwsOperation, aws_operation
 from sagaproof._wire.declarations import ObservedService, Route, Write
 from sagaproof._wire.messages import Response, header
 from sagaproof._wire.normalize import is_mock, leaves, plain, prints_itself
+from sagaproof._wire.url_credentials import path_tokens
 from sagaproof._world.keys import LIFETIME_S
 
 READ: Final = "read"
@@ -112,6 +114,8 @@ def _endpoint(
         traits=_traits(spec),
         key_lifetime_s=LIFETIME_S,
     )
+    if route.method and (shown_name := redacted_name(name, path_tokens(route.path))) != name:
+        operation = replace(operation, shown_name=shown_name)
     is_upsert = write is not None and _is_upsert(write, aws)
     if aws.batch is not None and key is None:  # with a key, a retry gets the stored response
         batch = aws.batch.batch._replace(is_repeatable=is_upsert)

@@ -10,6 +10,7 @@ from http import HTTPStatus
 from typing import Any, Final, NamedTuple, TypeAlias
 from urllib.parse import parse_qsl
 
+from sagaproof._wire.url_credentials import is_secret_code, redact_urls
 from sagaproof.saga.redaction import REDACTED, redact_text
 
 Headers: TypeAlias = Sequence[tuple[str, str]]
@@ -105,7 +106,7 @@ class Target(NamedTuple):
     def __str__(self) -> str:
         if self.is_mock:
             return f"{self.host.removeprefix(MOCK)}.{self.path}"
-        return f"{self.method} {self.origin}{self.path}" if self.method else self.path
+        return f"{self.method} {self.origin}{redact_urls(self.path)}" if self.method else self.path
 
 
 MAIL_SEND: Final = Target.call(MAIL, "send")
@@ -196,6 +197,8 @@ class Request(NamedTuple):
     has_default_retries: bool = False
     owner: object = None
     """For a call to a mock, the real class or module that has the method, if it is known."""
+    secret_params: tuple[str, ...] = ()
+    """The dotted paths of the `params` that the caller treats as credentials."""
 
     @property
     def url(self) -> str:
@@ -207,9 +210,13 @@ class Request(NamedTuple):
         """Whether the body is a multipart form."""
         return (header(self.headers, "content-type") or "").startswith("multipart/form-data")
 
-    def query_credentials(self) -> tuple[str, ...]:
-        """Return the names of the parameters that are credentials in a URL, such as `key`."""
-        return tuple(name for name in _form(self.query) if REDACTED in redact_text(f"?{name}=value"))
+    def credentials(self) -> tuple[str, ...]:
+        """Return the paths of the arguments that are credentials by their place, such as `key` in a URL."""
+        query = _form(self.query)
+        names = [name for name in query if REDACTED in redact_text(f"?{name}=value")]
+        if is_secret_code(str(query.get("code", ""))):
+            names.append("code")
+        return (*names, *self.secret_params)
 
     def fields(self) -> dict[str, Any]:
         """Return the arguments in the query and the body. A body without fields is the field `body`."""

@@ -34,6 +34,7 @@ from sagaproof._wire.endpoints import (
 from sagaproof._wire.messages import MOCK, Failure, Request, Response, Target, header
 from sagaproof._wire.normalize import Normalizer, leaves, plain
 from sagaproof._wire.observed_updates import Updates
+from sagaproof._wire.url_credentials import path_tokens
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.operation import Declared
 from sagaproof._world.system import System
@@ -197,13 +198,15 @@ class ObservedSystem(System):
     def decode(self, request: Request, path: str) -> Delivery:
         """Translate a request into a call. A request that matches no route is a read."""
         matched = self._match(request.target.method, path)
-        fields, credentials = request.fields(), request.query_credentials()
+        fields, credentials = request.fields(), request.credentials()
         if matched is None:
             args = self.normalizer.arguments(f"{self.name}.{READ}", {"path": path, **fields}, forward=True)
             return Delivery(READ, args, request=_Forwarded(request, fields), credentials=credentials)
         endpoint, parameters = matched
         operation = endpoint.operation
         fields = {**fields, **parameters}
+        for token in path_tokens(request.target.path):
+            credentials += tuple(name for name, value in parameters.items() if token in value)
         unkeyed = {name: value for name, value in fields.items() if name != endpoint.key}
         if request.is_multipart:
             # Declarations may name the whole form. It is no argument, because its boundary is random.

@@ -13,6 +13,7 @@ from sagaproof._wire.declarations import Address, Route
 from sagaproof._wire.messages import Request, Target
 from sagaproof._wire.normalize import leaves, plain
 from sagaproof._wire.observed import ObservedSystem
+from sagaproof._wire.url_credentials import path_tokens
 from sagaproof.errors import UsageError
 
 _VERSION: Final = re.compile(r"v\d+([a-z]+\d*|\.\d+)?|\d+\.\d+|\d{4}-\d\d(-\d\d)?|oauth2|s3|ec2")
@@ -58,6 +59,8 @@ def route_for(method: str, path: str, ids: Iterable[str] = ()) -> str:
     if not method:
         return path
     known = set(ids)
+    for token in path_tokens(path):
+        known.update(segment for segment in unquote(path).split("/") if token in segment)
     segments: list[str] = []
     for segment in path.split("/"):
         looks_like_id = re.search(r"[\d@%{}]", segment) and not _VERSION.fullmatch(segment)

@@ -36,6 +36,11 @@ def fates_of(history: History) -> Fates:
     return fates
 
 
+def share_fates(copy: History, original: History) -> None:
+    """Give a run's records to its copy for a report, whose texts may no longer name an effect."""
+    _DERIVED[copy] = fates_of(original)
+
+
 class _Derivation:
     def __init__(self, history: History) -> None:
         self._history = history

@@ -16,6 +16,7 @@ from sagaproof._intercept.mocks import patches
 from sagaproof._intercept.mocks.effects import effect_of_call
 from sagaproof._intercept.mocks.http import as_http, response_of
 from sagaproof._intercept.mocks.origins import Origin, origin_of
+from sagaproof._intercept.secret_arguments import with_secret_arguments
 from sagaproof._sandbox.patching import hooked, require
 from sagaproof._wire.messages import MOCK, Effect, Request, Target
 
@@ -101,6 +102,7 @@ def _offer(origin: Origin, call: FunctionCall) -> Any:
         return call.make()
     if http is None:
         request = Request(target, call.send, params=call.named_arguments(), owner=origin.owner)
+        request = with_secret_arguments(request, call)
     else:
         call = call if http.is_wrapper else call._replace(real=http.real, describe=response_of)
         request = Request(target, call.send, http.query, http.headers, http.body, http.timeout_s)

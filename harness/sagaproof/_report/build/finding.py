@@ -26,6 +26,7 @@ from sagaproof._report.timeline.rows import timeline
 from sagaproof._search.campaign import Sample
 
 _RowKey = tuple[str, str, str]
+_ROWS_MAX: Final = 200
 _SAFE: Final = re.compile(r"[\w@%+=:,./-]+")
 
 
@@ -167,7 +168,13 @@ def world_rows(history: History) -> tuple[WorldRow, ...]:
         start = (here[place] if place in here else free[place]).before
         ends = (start, _after(here, place, start), _after(free, place, start))
         found.extend(_rows(history.tables[place[:2]], place, ends, owed))
-    return tuple(sorted(found, key=lambda row: not row.changed))
+    found.sort(key=lambda row: not row.changed)
+    if len(found) > _ROWS_MAX:
+        rest = found[_ROWS_MAX:]
+        place = (rest[0].system, rest[0].table, f"<{len(rest)} more, also of other tables>")
+        differs = any(row.differs for row in rest)
+        found[_ROWS_MAX:] = [_row(place, "", (None, None, None), changed=rest[0].changed, differs=differs)]
+    return tuple(found)
 
 
 def _touched(history: History) -> dict[_RowKey, _Ends]:

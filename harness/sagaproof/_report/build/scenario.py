@@ -60,7 +60,7 @@ def build_scenario(outcome: Outcome, *, stable: bool = False) -> ScenarioPart:
     """Build the report of one scenario, with credentials redacted."""
     redactor = Redactor.of(outcome.campaign)
     return mark_accepted(
-        redactor.part(_scenario(outcome, redactor.campaign(outcome.campaign), stable=stable))
+        redactor.scenario(_scenario(outcome, redactor.campaign(outcome.campaign), stable=stable))
     )
 
 
