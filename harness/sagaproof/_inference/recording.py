@@ -60,7 +60,9 @@ class Call:
         target = self.request.target
         if "graphql" in target.path.lower() and isinstance(query := self.request.fields().get("query"), str):
             return _MUTATION.search(query) is not None
-        if target.method == "POST" and "grant_type" in self.request.fields():
+        # Searching the bytes first saves decoding a large body.
+        may_ask = b"grant_type" in self.request.body or "grant_type" in self.request.query
+        if target.method == "POST" and may_ask and "grant_type" in self.request.fields():
             return False  # an OAuth token request has this field, whatever its path (RFC 6749)
         return not looks_like_read(target)
 

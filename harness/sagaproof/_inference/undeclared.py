@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import replace
@@ -27,6 +28,13 @@ from sagaproof.errors import UsageError
 
 _NOT_CALLS: Final = frozenset({Effect.LOCAL, Effect.UNKNOWN})
 
+_JSON_MEGABYTES_MAX: Final = 20
+_JSON_VALUES_MAX: Final = 500_000
+"""Every run decodes and compares a body again. Beyond these limits, that takes minutes and gigabytes."""
+
+_JSON_START: Final = re.compile(rb"\s*[\[{]")
+_JSON_STRING: Final = re.compile(rb'"(?:[^"\\]++|\\.)*+"')
+
 
 class _Service(ObservedSystem):
     """A service that notes what its backend does with each call. A call without a mock succeeds."""
@@ -34,6 +42,21 @@ class _Service(ObservedSystem):
     def __init__(self, spec: ObservedService, calls: dict[int, Call]) -> None:
         super().__init__(spec)
         self._calls = calls
+
+    def decode(self, request: Request, path: str) -> Delivery:
+        self._require_small(request.body, f"the request {request.target}")
+        return super().decode(request, path)
+
+    def _require_small(self, body: bytes, what: str) -> None:
+        if not _JSON_START.match(body):
+            return
+        if len(body) > _JSON_MEGABYTES_MAX * 10**6:
+            limit = f"{_JSON_MEGABYTES_MAX} MB"
+        elif len(body) > _JSON_VALUES_MAX and _JSON_STRING.sub(b"", body).count(b",") > _JSON_VALUES_MAX:
+            limit = f"{_JSON_VALUES_MAX:,} values"
+        else:
+            return
+        raise self._error(f"{what} has over {limit} of JSON, too much to explore", "Test with less data.")
 
     def _execute(self, known: Declared, delivery: Delivery) -> Handled:
         call = self._calls[id(delivery.args)]
@@ -48,6 +71,8 @@ class _Service(ObservedSystem):
             except Exception as error:
                 call.error = type(error).__name__
                 raise
+            if isinstance(outcome, Response):
+                self._require_small(outcome.body, f"the response to {request.target}")
             call.response = outcome if isinstance(outcome, Response) else None
             return outcome
 

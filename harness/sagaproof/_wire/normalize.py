@@ -9,7 +9,7 @@ from __future__ import annotations
 import dataclasses
 import hashlib
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Hashable, Iterator, Mapping
 from enum import Enum
 from typing import Any, Final, TypeAlias
 
@@ -23,6 +23,7 @@ _TIME: Final = "<time>"
 _DEPTH_MAX: Final = 12
 _TEXT_MAX: Final = 2000
 _ALIAS_MIN: Final = 4
+_LARGE_KEPT: Final = 8
 _TIMESTAMP: Final = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:?\d\d)?")
 _TIME_FIELD: Final = re.compile(r"(^|_)(at|ts|time|timestamp|created|updated)$|[a-z]At$")
 _EPOCH_MIN: Final = 1e9
@@ -38,6 +39,8 @@ class Normalizer:
         self._varying: set[Path] = set()
         self._samples: dict[Path, list[Any]] | None = None
         self._aliases: dict[str, str] = {}
+        self._large: dict[Hashable, tuple[Any, Any]] = {}
+        """The plain and the normalized arguments of the latest large requests, which most runs repeat."""
 
     def reset(self) -> None:
         """Forget the aliases of the previous run."""
@@ -55,12 +58,24 @@ class Normalizer:
             for one, other in zip(values, second.get(path, ()), strict=False):
                 self._varying.update(_differences(one, other, path))
 
-    def arguments(self, operation: str, fields: Mapping[str, Any], *, forward: bool) -> dict[str, Any]:
-        """Normalize the arguments of a call. Short ids are replaced only in undos and alerts."""
-        value = plain(fields)
-        self._sample((operation, "arguments"), value)
-        found = self._normal(value, (operation, "arguments"), _ALIAS_MIN if forward else 1)
-        return found if isinstance(found, dict) else {"arguments": found}
+    def arguments(
+        self, operation: str, fields: Mapping[str, Any], *, forward: bool, source: Hashable = None
+    ) -> dict[str, Any]:
+        """Normalize the arguments of a call. Short ids are replaced only in undos and alerts.
+
+        `source` identifies a large request. All histories then share one copy of its values.
+        """
+        path = (operation, "arguments")
+        key = source and (source, operation, forward, len(self._varying), tuple(self._aliases.items()))
+        if key in self._large:
+            value, found = self._large[key]
+        else:
+            value = plain(fields)
+            found = self._normal(value, path, _ALIAS_MIN if forward else 1)
+            if key:
+                self._large = dict([*self._large.items(), (key, (value, found))][-_LARGE_KEPT:])
+        self._sample(path, value)
+        return dict(found) if isinstance(found, dict) else {"arguments": found}
 
     def identifier(self, operation: str, kind: str, value: object) -> str:
         """Return a reference or key, or a numbered alias such as `<ref 1>` if it differs between runs."""
@@ -104,22 +119,26 @@ class Normalizer:
 
 def masked_times(text: str) -> str:
     """Replace the timestamps in a text."""
-    return _TIMESTAMP.sub(_TIME, text)
+    return _TIMESTAMP.sub(_TIME, text) if ":" in text else text
 
 
 def _differences(one: Any, other: Any, path: Path) -> Iterator[Path]:
+    if one == other:
+        return
     if isinstance(one, dict) and isinstance(other, dict) and one.keys() == other.keys():
         for name in one:
             yield from _differences(one[name], other[name], (*path, name))
     elif isinstance(one, list) and isinstance(other, list) and len(one) == len(other):
         for inner, counterpart in zip(one, other, strict=True):
             yield from _differences(inner, counterpart, (*path, "*"))
-    elif one != other:
+    else:
         yield path
 
 
 def plain(value: Any, depth: int = _DEPTH_MAX) -> Any:  # noqa: PLR0911  # one for each kind of value
     """Convert any value to JSON values, without memory addresses."""
+    if type(value) in {str, int}:  # the bulk of a large body
+        return value
     if is_mock(value):  # it would record whatever is done with it
         return "<Mock object>"
     if isinstance(value, Enum):

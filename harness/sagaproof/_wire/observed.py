@@ -43,6 +43,8 @@ from sagaproof.errors import UsageError
 
 _NOT_APPLIED: Final = frozenset({307, 308})
 
+_LARGE_BODY: Final = 10_000
+
 _GENERATED_ID: Final = re.compile(r"\S*\d\S*")
 
 _NOTHING_LEFT: Final = "<nothing>"
@@ -199,8 +201,13 @@ class ObservedSystem(System):
         """Translate a request into a call. A request that matches no route is a read."""
         matched = self._match(request.target.method, path)
         fields, credentials = request.fields(), request.credentials()
+        source = None
+        if len(request.body) > _LARGE_BODY and request.params is None:
+            source = (path, request.query, header(request.headers, "content-type"), request.body)
         if matched is None:
-            args = self.normalizer.arguments(f"{self.name}.{READ}", {"path": path, **fields}, forward=True)
+            args = self.normalizer.arguments(
+                f"{self.name}.{READ}", {"path": path, **fields}, forward=True, source=source
+            )
             return Delivery(READ, args, request=_Forwarded(request, fields), credentials=credentials)
         endpoint, parameters = matched
         operation = endpoint.operation
@@ -213,7 +220,7 @@ class ObservedSystem(System):
             fields.setdefault("body", request.body)
         key = self._key(endpoint, request, fields)
         forward = not (endpoint.undoes or operation.escalates)
-        args = self.normalizer.arguments(operation.full, unkeyed, forward=forward)
+        args = self.normalizer.arguments(operation.full, unkeyed, forward=forward, source=source)
         if self._writes_back(endpoint, fields, args):
             endpoint = self._endpoints[f"undo_{operation.name}"]
             operation = endpoint.operation

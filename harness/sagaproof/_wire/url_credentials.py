@@ -34,9 +34,8 @@ def path_tokens(path: str) -> list[str]:
     tokens = []
     is_below_hook = False
     for segment in path.split("/"):
-        for run in _RUN.findall(unquote(segment)):
-            if _is_token(run, is_below_hook=is_below_hook):
-                tokens.append(run)
+        runs = _RUN.findall(unquote(segment))
+        tokens += [run for run in runs if _is_token(run, is_below_hook=is_below_hook)]
         is_below_hook |= segment.lower().endswith(("hook", "hooks"))
     return tokens
 
