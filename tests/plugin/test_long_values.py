@@ -68,6 +68,7 @@ def test_long_bodies_differ_and_their_ids_are_references(pytester, undoes):
         lambda end: [[[*range(100), end] for _ in range(30)] for _ in range(30)],
         lambda end: {**{f"k{n}": n for n in range(10_000)}, "last": end},
         lambda end: [*range(10_000), {end}],
+        lambda end: {*range(10_000), end},
     ],
 )
 def test_a_cut_value_is_small_and_differs_as_the_whole_does(build):

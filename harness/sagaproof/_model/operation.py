@@ -78,8 +78,8 @@ class Operation:
     `key_lifetime_s` is how long its system remembers an idempotency key. `deletes` lists the writes inside
     the resource that this operation deletes, each with the parameter that names the resource. `vendor` is
     set for the operations of a dialect. If its compensation takes several calls, `undo_parts` has their
-    operations. `batch` is set if the service can refuse single entries of a request. Reports use `shown_name`,
-    if it is set, because the name has a credential in it.
+    operations. `batch` is set if the service can refuse single entries of a request. If the name has a
+    credential in it, reports use `shown_name`.
     """
 
     system: str

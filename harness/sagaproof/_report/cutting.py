@@ -46,7 +46,7 @@ class _Cutter:
     def __init__(self) -> None:
         self._left = _VALUE_MAX
 
-    def cut(self, value: Any, depth: int) -> Any:
+    def cut(self, value: Any, depth: int) -> Any:  # noqa: PLR0911  # one for each kind of value
         self._left -= _ITEM_COST
         if isinstance(value, str | bytes):
             self._left -= min(len(value), _TEXT_MAX)
@@ -62,13 +62,16 @@ class _Cutter:
                 fields[name] = self.cut(inner, depth - 1)
             return _with_rest(fields, value)
         if depth and isinstance(value, list | tuple):
-            items = []
+            items: list[Any] = []
             for inner in value:
                 if self._left <= 0:
                     return [*items, f"<{len(value)} items, {_digest(value)}>"]
                 items.append(self.cut(inner, depth - 1))
             return value if all(new is old for new, old in zip(items, value, strict=True)) else items
-        return value
+        if value is None or isinstance(value, int | float):
+            return value
+        shown = show(value)  # such as a set or a dataclass
+        return value if len(shown) <= _TEXT_MAX else self.cut(shown, depth)
 
 
 def _with_rest(fields: dict[Any, Any], whole: Mapping[Any, Any]) -> Mapping[Any, Any]:

@@ -80,6 +80,7 @@ class Redactor:
         self._cuts: dict[int, tuple[Any, Any]] = {}
         self._shown_names: dict[str, str] = {}
         values: set[str] = set()
+        guessed: set[str] = set()
         public = {subject}
         refs: set[str | None] = set()
         data: dict[int, Any] = {}  # by identity, because the events of a call share its arguments
@@ -92,17 +93,19 @@ class Redactor:
                 data.update((id(value), value) for value in _data_of(event))
             for called in history.of(Called):
                 found = (read_path(called.args, path) for path in called.credentials)
-                values.update(str(value) for value in found if value is not None)
+                guessed.update(str(value) for value in found if value is not None)
             refs.update(applied.effect.ref for applied in history.of(Applied))
-        # An id that a service has returned is no credential, however random it looks in a later path.
-        values -= refs
         for value in data.values():
-            values |= self._secrets_in(to_json_value(self._cut(value)))
+            shown = to_json_value(self._cut(value))
+            values |= secrets_in(shown, self._names)
+            guessed |= self._unnamed_secrets(shown)
+        # The id of an object that the run has created is no credential, however random it looks in a path.
+        values |= guessed - refs
         self._values = [value for value in values if not any(value in name for name in public)]
 
-    def _secrets_in(self, value: Any) -> set[str]:
-        """Collect the credentials in a JSON value: in secret fields, in labelled records and in URLs."""
-        found = secrets_in(value, self._names)
+    def _unnamed_secrets(self, value: Any) -> set[str]:
+        """Collect the credentials in the labelled records and the URLs of a JSON value."""
+        found: set[str] = set()
         pending = [value]
         while pending:
             item = pending.pop()

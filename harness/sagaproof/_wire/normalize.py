@@ -66,13 +66,13 @@ class Normalizer:
         `source` identifies a large request. All histories then share one copy of its values.
         """
         path = (operation, "arguments")
-        key = source and (source, operation, forward, len(self._varying), tuple(self._aliases.items()))
+        key = (source, operation, forward, len(self._varying), tuple(self._aliases.items()))
         if key in self._large:
             value, found = self._large[key]
         else:
             value = plain(fields)
             found = self._normal(value, path, _ALIAS_MIN if forward else 1)
-            if key:
+            if source is not None:
                 self._large = dict([*self._large.items(), (key, (value, found))][-_LARGE_KEPT:])
         self._sample(path, value)
         return dict(found) if isinstance(found, dict) else {"arguments": found}
