@@ -1,0 +1,192 @@
+"""Run a saga without declarations, and keep what the guesses need beside each history."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Any, Final
+
+from sagaproof._drivers.existing_test import HostedSaga, described, failure_of, not_repeatable
+from sagaproof._inference.reactions import Reactions, states_of
+from sagaproof._inference.recording import REJECTION, Run
+from sagaproof._inference.repeated_test import RepeatedTest
+from sagaproof._inference.saga_choice import Saga
+from sagaproof._inference.undeclared import UndeclaredServices
+from sagaproof._inference.write_watcher import WriteWatcher
+from sagaproof._intercept.databases.declaration import database
+from sagaproof._intercept.databases.system import Database
+from sagaproof._intercept.dispatcher import Dispatcher
+from sagaproof._intercept.network_guard import LeakGuard
+from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._model.event import Called
+from sagaproof._model.fault_table import FAULTS
+from sagaproof._model.history import History
+from sagaproof._model.operation import Operation
+from sagaproof._model.plan import Injection, Plan
+from sagaproof._model.point import Phase, Point
+from sagaproof._model.script import OPAQUE
+from sagaproof._run.runner import Runner
+from sagaproof._sandbox.asyncio_compat import require_asyncio_loop, running_loop
+from sagaproof.errors import SagaproofError
+
+ATTEMPTS: Final = 25
+"""A fault ends after this many attempts, so that code which retries forever still returns."""
+
+
+class RecordedRuns:
+    """The runner of a saga without declarations, and the observer of its runs."""
+
+    def __init__(self, test: RepeatedTest, saga: Saga, watcher: WriteWatcher) -> None:
+        self._watcher = watcher
+        self._reactions = Reactions(watcher.is_application)
+        self.host = _Host(test, saga, self._keep_result, self._reactions)
+        self._results: list[Any] = []
+        self._earlier_states: frozenset[str] = frozenset()
+        self._states: frozenset[str] = frozenset()
+
+    @contextmanager
+    def started(self, *, with_database: bool) -> Iterator[None]:
+        """Set the runner up, which runs the test once."""
+        self._world = WorldHandle({"db": Database(database())} if with_database else {})
+        self._runner = Runner(
+            self._world,
+            self.host.driver,
+            claim=self.host.claim,
+            host=self.host,
+            observer=self,
+            dispatcher=self._dispatcher,
+        )
+        try:
+            with LeakGuard(is_outer=True, discards_mail=True), self._runner:
+                self._runner.watch_logs(keep_errors=True)
+                yield
+        finally:
+            self._world.close()
+
+    @property
+    def has_blocked(self) -> bool:
+        """Whether a run has used up its real time."""
+        return self._runner.has_blocked
+
+    def _dispatcher(self, *arguments: Any) -> Dispatcher:
+        self._services = UndeclaredServices(self._watcher, self._reactions, self._around_saga, *arguments)
+        return self._services
+
+    def run(self, plan: Plan) -> Run:
+        """Make a run."""
+        return self._recorded(self._runner.run(OPAQUE, plan))
+
+    def attempt(self, injection: Injection, *, fails_the_rest: bool = False) -> Iterator[Run]:
+        """Yield the run with a fault, unless it ends in an error. The exploration then meets that too."""
+        plan = Plan.of(injection)
+        try:
+            if fails_the_rest:
+                history = self._runner.run_live(_RejectsAfterFault(self._world), plan)
+            else:
+                history = self._runner.run(OPAQUE, plan)
+        except SagaproofError:
+            self._runner.forget_leaks()
+        else:
+            yield self._recorded(history)
+
+    def _recorded(self, history: History) -> Run:
+        reactions = self._reactions
+        reactions.note_passed(self._results, "the caller")
+        if not history.plan:
+            reactions.usual = frozenset(reactions.seen)
+        calls = self._services.calls_of(history)
+        return Run(
+            history,
+            calls,
+            self._results,
+            reactions.found,
+            reactions.passed_to,
+            self._states,
+            self._earlier_states,
+        )
+
+    @contextmanager
+    def _around_saga(self) -> Iterator[None]:
+        if (loop := running_loop()) is not None:
+            require_asyncio_loop(loop)
+        self._results, self._earlier_states = [], states_of(self.host.arguments)
+        with self._reactions.watching():
+            yield
+        self._states = states_of(self.host.arguments)
+
+    def _keep_result(self, result: object) -> bool:
+        """Stand in for `claim=`, which is guessed from these results afterwards."""
+        self._results.append(result)
+        return True
+
+    def on_call(self, _plan: Plan, _phase: Phase, operation: Operation) -> None:
+        """Note a call that has just been logged."""
+        called = self._world.state.log[-1]
+        assert isinstance(called, Called)
+        if called.fault is not None:
+            self._reactions.begin_failure(FAULTS[called.fault])
+            self._earlier_states = states_of(self.host.arguments)
+        elif not operation.is_commit:
+            self._reactions.keep()
+
+    def begin_in_fork(self) -> None:
+        """Do nothing, since a recording has no real crashes."""
+
+    def export(self) -> None:
+        """Return nothing, for the same reason."""
+
+    def restore(self, state: Any) -> None:
+        """Do nothing, for the same reason."""
+
+
+class _Host(HostedSaga):
+    """The test around a saga that is recorded."""
+
+    def __init__(
+        self, test: RepeatedTest, saga: Saga, claim: Callable[[Any], object], reactions: Reactions
+    ) -> None:
+        super().__init__(test.body, test, saga.entry, claim, None)
+        self._reactions = reactions
+
+    @property
+    def is_request(self) -> bool:
+        return self._entry.is_request
+
+    @property
+    def arguments(self) -> dict[str, Any]:
+        return self._entry.arguments
+
+    def prepare(self, adopt_thread: Callable[[], None]) -> None:
+        def adopt() -> None:
+            adopt_thread()
+            self._reactions.adopt_thread()
+
+        failure = failure_of(partial(super().prepare, adopt))
+        if isinstance(failure, SagaproofError):
+            raise failure
+        if failure is not None:
+            raise not_repeatable(f"failed with {described(failure)}") from failure
+
+
+class _RejectsAfterFault:
+    """Rejects every request that follows the planned fault, to show what failed compensations lead to."""
+
+    script = OPAQUE
+
+    def __init__(self, world: WorldHandle) -> None:
+        self._world = world
+
+    def injection_at(self, point: Point, called: Called | None) -> Injection | None:
+        gate = self._world.gate
+        if called is None or gate.world.operations[point.operation].is_commit:
+            return None
+        # Code that goes on for ever, with a new request each time, gets its way in the end.
+        is_failing = any(gate.injected.values()) and len(gate.plan) < ATTEMPTS and point.attempt == 1
+        return Injection(point, REJECTION, ATTEMPTS) if is_failing else None
+
+    def extend(self, progress: object) -> None:
+        """Do nothing, since there is no agent."""
+
+    def note_offer(self, tools: frozenset[str]) -> None:
+        """Do nothing, since there is no agent."""
