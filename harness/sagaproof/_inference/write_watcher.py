@@ -62,6 +62,7 @@ _RANDOM_TEXT: Final = re.compile(r"(?=.*[A-Z].*[A-Z].*[A-Z].*[A-Z]).{16,}|[a-z]{
 _CAMEL_CASE: Final = re.compile(r"([A-Z][a-z]{2,})+|[a-z]+\.[a-z]+([A-Z]++[a-z]{2,}+)+")
 _SECRET_MIN: Final = 6
 _TEST_FILE: Final = re.compile(r"(conftest|tests|test_.*|.*_tests?)\.py")
+_LITERAL_ITEMS: Final = 10_000
 _LITERAL_DEPTH: Final = 5
 
 
@@ -354,7 +355,9 @@ def _literals(value: object, depth: int = _LITERAL_DEPTH) -> object:
     if depth and type(value) is dict:
         return [(_literals(name, 0), _literals(inner, depth - 1)) for name, inner in value.items()]
     if depth and (type(value) is list or type(value) is tuple):
-        return [_literals(inner, depth - 1) for inner in value]
+        # This only has to tell a retry from another write, and a long list would take seconds.
+        sample = value[:: 1 + len(value) // _LITERAL_ITEMS]
+        return [len(value), *(_literals(inner, depth - 1) for inner in sample)]
     return None
 
 
