@@ -9,6 +9,13 @@ import pytest
 
 HERE = Path(__file__).parent
 REPO = HERE.parents[1]
+NEED_A_NEWER_SDK = (
+    "update with start",
+    # With this SDK, the real server never ends these workflows. The stand-in terminates them, as documented.
+    "commands just above 4 MiB",
+    "too large for a retry",
+    "child's commands too large",
+)
 
 
 @pytest.mark.soak
@@ -19,8 +26,12 @@ def test_oldest_sdk(tmp_path):
     packages = ["temporalio==1.7.0", "pytest-asyncio", REPO]
     subprocess.run(["uv", "pip", "install", "-q", "--python", python, *packages], check=True)
 
-    newer = "tests/temporal/test_agreement.py::test_same_attempts_and_outcomes[update with start]"
-    options = ["-q", "--tb=short", "-m", "not soak", "--confcutdir", HERE, "--deselect", newer]
+    options = ["-q", "--tb=short", "-m", "not soak", "--confcutdir", HERE]
+    for name in NEED_A_NEWER_SDK:
+        options += [
+            "--deselect",
+            f"tests/temporal/test_agreement.py::test_same_attempts_and_outcomes[{name}]",
+        ]
     options += ["-p", "tests.messages"]
     done = subprocess.run(
         [python, "-m", "pytest", *options, HERE], cwd=REPO, capture_output=True, text=True, check=False
