@@ -1,4 +1,4 @@
-"""What `pytest --saga-audit` costs if a JSON body is large: `python -m tests.bench.large_bodies`.
+"""The cost of `pytest --saga-audit` if a JSON body is large: `python -m tests.bench.large_bodies`.
 
 It stores the results and updates the benchmark page. Needs Linux.
 """

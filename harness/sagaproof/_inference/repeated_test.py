@@ -61,7 +61,7 @@ class RepeatedTest(PlainRuns):
 
     @property
     def attempts(self) -> list[str]:
-        """What its error paths have tried to do, and were kept from."""
+        """The attempts of its error paths that were stopped."""
         return list(self._containment.attempts)
 
     @contextmanager
@@ -105,9 +105,8 @@ class RepeatedTest(PlainRuns):
                 raise self.error
 
     def _tick(self, _: FrameType | None) -> None:
-        if (
-            run_of_thread(self._thread) is None
-        ):  # a saga has its own watchdog, and blocking there is a problem
+        # A saga has its own watchdog, and blocking there is a problem.
+        if run_of_thread(self._thread) is None:
             self._left_s -= _TICK_S
         if self._left_s >= 0:
             return

@@ -81,7 +81,7 @@ class Containment:
     def __init__(self, files: UserFiles) -> None:
         self.attempts: dict[str, None] = {}
         self.late_attempts: dict[str, None] = {}
-        """What was refused to the threads that have outlived their runs, in any test."""
+        """The stopped attempts of threads that have outlived their runs, in any test."""
         self.unguarded = ""
         self._files = files
         self._stack = ExitStack()

@@ -40,7 +40,7 @@ FILE_EVENTS: Final = ("open", "sqlite3.connect", *_PATHS)
 
 
 class Change(NamedTuple):
-    """What an operation does to a path."""
+    """The effect of an operation on a path."""
 
     verb: str
     path: Path

@@ -18,7 +18,7 @@ from sagaproof.saga.tool import EffectClass, Tool
 
 
 class SpentKey(TypedDict):
-    """What a deleted run did with a key. It is plain JSON, so that any store can hold it."""
+    """The state in which a deleted run left a key. It is plain JSON, so that any store can hold it."""
 
     state: Literal["void", "kept", "in doubt"]  # the effect is gone, was left in place, or may be either
     used_at: float | None  # by then the service had received the key; None if it is void
@@ -80,7 +80,7 @@ def spent_keys_of(saga: str, records: Sequence[Record]) -> dict[str, SpentKey]:
 
 
 def _is_in_doubt(step: StepState, *, is_handled: bool) -> bool:
-    """Return whether an effect may have been taken back without the journal knowing of it."""
+    """Return whether an effect may have been undone without the journal knowing of it."""
     if step.cls <= EffectClass.CONVERGENT or step.outcome is Outcome.FAILED:
         return False
     return is_handled or step.undo_state in {UndoState.UNDOING, UndoState.UNKNOWN}

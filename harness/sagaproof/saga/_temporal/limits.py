@@ -48,7 +48,7 @@ _REQUESTS_MAX: Final = 2_000_000
 
 @dataclass(frozen=True, slots=True)
 class Demand:
-    """What an activity needs. `repeats` counts the activities of a rollback that receive its data again."""
+    """The needs of an activity. `repeats` counts the activities of a rollback that get its data again."""
 
     purpose: Purpose
     request_size: int

@@ -1,4 +1,4 @@
-"""What the run's changes to a subscription cost the customer in the end.
+"""The net cost to the customer of a run's changes to a subscription.
 
 Each line that a change causes has a `rate`: its amount for a whole period. Rates are added up instead of
 amounts, so that the customer may pay for the time between an upgrade and its compensation. A row in
