@@ -199,13 +199,16 @@ class Watchdog:
         self._base: FrameType | None = None
 
     def __enter__(self) -> Self:
+        self._start_alarm(with_signal=SignalAlarm.is_free())
+        return self
+
+    def _start_alarm(self, *, with_signal: bool) -> None:
         every_s = min(_TICK_S, self.limit_s / 4)
-        if SignalAlarm.is_free():
+        if with_signal:
             self._alarm = SignalAlarm(self._tick, every_s)
         else:
             self._alarm = ThreadAlarm(self._tick_from_outside, every_s)
         self._alarm.start()
-        return self
 
     def __exit__(self, *_: object) -> None:
         self.end()
@@ -215,19 +218,16 @@ class Watchdog:
     def begin_in_fork(self) -> None:
         """Restart the timer or thread, which a fork does not inherit."""
         self._lock = threading.Lock()
-        every_s = min(_TICK_S, self.limit_s / 4)
         if isinstance(self._alarm, SignalAlarm):
             self._alarm.again()
         elif self._alarm is not None:
-            self._alarm = ThreadAlarm(self._tick_from_outside, every_s)
-            self._alarm.start()
+            self._start_alarm(with_signal=False)
 
     def replace_lost_alarm(self) -> None:
         """Go on with a thread if an earlier run has taken the timer for itself."""
         if isinstance(self._alarm, SignalAlarm) and self._alarm.is_lost():
             self._alarm.stop()
-            self._alarm = ThreadAlarm(self._tick_from_outside, min(_TICK_S, self.limit_s / 4))
-            self._alarm.start()
+            self._start_alarm(with_signal=False)
 
     @property
     def real_waits(self) -> tuple[RealWait, ...]:
