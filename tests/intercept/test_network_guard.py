@@ -4,16 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import gc
 import socket
+import ssl
 import sys
 import threading
+import warnings
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from typing import Any
 
 import aiohttp
 import httpx
 import pytest
 import requests
+import trustme
 from tests.messages import raises_message
 
 from sagaproof._intercept.network_guard import Leak, LeakGuard
@@ -226,7 +232,10 @@ def through_requests(url, proxy):
 
 def through_httpx(url, proxy):
     with httpx.Client(proxy=proxy, trust_env=False) as client:
-        client.post(url)
+        try:
+            client.post(url)
+        except httpx.ReadTimeout:
+            pytest.fail("it has waited for the response to a request that was blocked")
 
 
 def through_aiohttp(url, proxy):
@@ -247,6 +256,93 @@ def test_a_request_to_a_loopback_proxy_is_judged_by_its_destination(listener, po
     with listener.accept()[0] as connection:
         connection.settimeout(5)
         assert connection.recv(1000) == b""
+
+
+@contextlib.contextmanager
+def proxy_that_gets_nothing(listener, greet):
+    """Accept one client in a thread, and assert that it sends nothing after the greeting."""
+
+    def serve():
+        listener.settimeout(5)
+        with listener.accept()[0] as plain:
+            plain.settimeout(5)
+            with greet(plain) as connection, contextlib.suppress(ConnectionResetError, ssl.SSLEOFError):
+                return connection.recv(1000)
+        return b""
+
+    with ThreadPoolExecutor(1) as pool, warnings.catch_warnings():
+        warnings.simplefilter("ignore", ResourceWarning)
+        received = pool.submit(serve)
+        yield
+        gc.collect()  # httpcore does not close a connection whose tunnel has failed
+        assert received.result() == b""
+
+
+@pytest.mark.parametrize("post", [through_requests, through_httpx])
+def test_a_request_to_a_socks_proxy_is_judged_by_its_destination(listener, post):
+    def greet(connection):
+        connection.recv(1000)
+        connection.sendall(b"\x05\x00")  # no authentication
+        return connection
+
+    errors = (OSError, httpx.TransportError)
+    with proxy_that_gets_nothing(listener, greet), LeakGuard(is_outer=True) as guard, pytest.raises(errors):
+        post("http://shop.test/charges", f"socks5h://127.0.0.1:{listener.getsockname()[1]}")
+    assert {leak.host for leak in guard.leaks} == {"shop.test"}
+
+
+def through_tls_with_requests(url, proxy, authority):
+    with authority.cert_pem.tempfile() as path:
+        requests.post(url, proxies={"http": proxy, "https": proxy}, verify=path, timeout=5)
+
+
+def through_tls_with_httpx(url, proxy, authority):
+    with httpx.Client(proxy=httpx.Proxy(proxy, ssl_context=trusting(authority)), trust_env=False) as client:
+        client.post(url)
+
+
+def through_tls_with_async_httpx(url, proxy, authority):
+    async def post():
+        secure = httpx.Proxy(proxy, ssl_context=trusting(authority))
+        async with httpx.AsyncClient(proxy=secure, trust_env=False) as client:
+            await client.post(url)
+
+    asyncio.run(post())
+
+
+def through_tls_with_aiohttp(url, proxy, authority):
+    async def post():
+        connector = aiohttp.TCPConnector(ssl=trusting(authority))
+        async with aiohttp.ClientSession(connector=connector) as session:
+            await session.post(url, proxy=proxy, data=b"body")
+
+    asyncio.run(post())
+
+
+def trusting(authority):
+    context = ssl.create_default_context()
+    authority.configure_trust(context)
+    return context
+
+
+@pytest.mark.parametrize(
+    "post",
+    [
+        through_tls_with_requests,
+        through_tls_with_httpx,
+        through_tls_with_async_httpx,
+        through_tls_with_aiohttp,
+    ],
+)
+def test_a_request_to_a_proxy_with_tls_is_judged_by_its_destination(listener, post):
+    authority = trustme.CA()
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    authority.issue_cert("127.0.0.1").configure_cert(context)
+    greet = partial(context.wrap_socket, server_side=True)
+    errors = (OSError, httpx.TransportError, aiohttp.ClientError)
+    with proxy_that_gets_nothing(listener, greet), LeakGuard(is_outer=True) as guard, pytest.raises(errors):
+        post("https://shop.test/charges", f"https://127.0.0.1:{listener.getsockname()[1]}", authority)
+    assert {leak.host for leak in guard.leaks} == {"shop.test"}
 
 
 @pytest.mark.parametrize(

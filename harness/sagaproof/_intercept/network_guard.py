@@ -11,7 +11,7 @@ import errno
 import socket
 import ssl
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from fnmatch import fnmatchcase
 from types import MappingProxyType
 from typing import Any, Final, NamedTuple, Self
@@ -93,7 +93,9 @@ class LeakGuard:
         if hasattr(socket.SocketType, "sendmsg"):  # not on Windows
             sends["sendmsg"] = _send_buffers
         self._stack.enter_context(patched_type(socket.SocketType, sends))
-        self._stack.enter_context(patched_type(ssl.SSLSocket, {"send": _send}))  # to a proxy that has TLS
+        # A proxy may have TLS. Synchronous clients use the first class, and async ones the second.
+        self._stack.enter_context(patched_type(ssl.SSLSocket, {"send": _send}))
+        self._stack.enter_context(patched_type(ssl.SSLObject, {"write": _send}))
         _active.append(self)
         return self
 
@@ -179,14 +181,25 @@ def _watch(event: str, args: tuple[Any, ...]) -> None:
 
 
 def _send(original: Callable[..., Any], connection: object, data: Any, /, *args: Any, **kwargs: Any) -> Any:
-    """Judge a request to a proxy by its destination. A proxy on loopback would forward it anywhere."""
     if _active:
-        _active[-1].watch(proxied_target(data))
+        _judge_proxied(connection, data)
     return original(connection, data, *args, **kwargs)
 
 
 def _send_buffers(original: Callable[..., Any], connection: object, buffers: Any, /, *args: Any) -> Any:
     buffers = list(buffers)  # asyncio passes an iterator
     if _active and buffers:
-        _active[-1].watch(proxied_target(buffers[0]))
+        _judge_proxied(connection, buffers[0])
     return original(connection, buffers, *args)
+
+
+def _judge_proxied(connection: object, data: Any) -> None:
+    """Judge a request to a proxy by its destination. A proxy on loopback would forward it anywhere."""
+    try:
+        _active[-1].watch(proxied_target(data))
+    except (OSError, LeakError):
+        # httpx ignores a failure to send, and would then wait for the response.
+        if isinstance(connection, socket.socket):
+            with suppress(OSError):
+                connection.shutdown(socket.SHUT_RDWR)
+        raise
