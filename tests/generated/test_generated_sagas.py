@@ -4,7 +4,7 @@ from functools import cache
 
 import pytest
 from tests.generated.operations import PIVOTS, UNDOABLE
-from tests.generated.sagas import CORRECT, PROBLEM_OF_BUG, STYLES, sample
+from tests.generated.sagas import CORRECT, PROBLEM_OF_BUG, STYLES, Saga, Step, sample
 from tests.generated.source import source_of
 from tests.generated.verdicts import verdict_of
 from tests.seeds import seed_or
@@ -37,6 +37,26 @@ def test_saga_gets_its_verdict(index, tmp_path):
 @pytest.mark.parametrize("index", range(LARGE))
 def test_saga_of_the_large_sample_gets_its_verdict(index, tmp_path):
     assert_verdict(LARGE, index, tmp_path)
+
+
+@pytest.mark.parametrize("backend", STYLES["backend"])
+def test_a_wrong_id_is_the_only_problem_of_an_agent_also_if_its_model_fails(backend, tmp_path):
+    [transfer] = (operation for operation in UNDOABLE if operation.name == "post_transfer")
+    saga = Saga(
+        (Step(transfer, 500), Step(transfer, 1200)),
+        structure="stack",
+        mode="sync",
+        retry="none",
+        ending="return-status",
+        driver="agent-stops",
+        backend=backend,
+        level="standard",
+        bug="id-other-field",
+        target=transfer,
+    )
+    verdict = verdict_of(saga, tmp_path / f"test_wrong_id_{backend}.py")
+    assert verdict.first == saga.expected
+    assert "[missing-compensation]" not in verdict.text
 
 
 @pytest.mark.parametrize("is_correct", [True, False])

@@ -256,6 +256,47 @@ def test_a_shared_argument_does_not_make_up_for_a_wrong_id(reference, expected):
     assert problems(explored(explore(saga=saga, systems=systems)(lambda: saga(Shop())))) == expected
 
 
+class Ledger:
+    def __init__(self):
+        self.numbers = itertools.count(1)
+
+    def post(self, order, amount):
+        return {"id": f"transfer_{next(self.numbers)}", "order": order}
+
+    def reverse(self, transfer_id, note=""):
+        pass
+
+
+REVERSALS = {
+    "its id": (lambda first: [{"transfer_id": first["id"]}], set()),
+    "its order": (lambda first: [{"transfer_id": first["order"]}], {"ineffective-compensation"}),
+    "only the failed step": (
+        lambda first: [{"transfer_id": None, "note": first["order"]}],
+        {"missing-compensation"},
+    ),
+    "both steps": (lambda first: [{"transfer_id": first["order"]}, {"transfer_id": first["id"]}], set()),
+}
+
+
+@pytest.mark.parametrize("order", ["order_7", "winter"])
+@pytest.mark.parametrize("reversed_by", REVERSALS)
+def test_a_wrong_id_is_found_although_the_failed_step_is_of_the_same_operation(reversed_by, order):
+    reversals, expected = REVERSALS[reversed_by]
+
+    def saga(ledger):
+        first = ledger.post(order, 500)
+        try:
+            ledger.post(order, 1200)
+        except Exception:
+            for arguments in reversals(first):
+                ledger.reverse(**arguments)
+            raise
+
+    systems = [observed(Ledger, writes=[write("post", undo="reverse")])]
+    test = explore(saga=saga, systems=systems)(lambda: saga(Ledger()))
+    assert problems(explored(test, "ledger.post.2=422")) == expected
+
+
 @pytest.mark.parametrize("fault", ["503", "lost"])
 @pytest.mark.parametrize("restore", [1, 2, 3])
 def test_a_retried_restore_keeps_its_place_in_the_stack(restore, fault):

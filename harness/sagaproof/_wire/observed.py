@@ -334,7 +334,8 @@ class ObservedSystem(System):
             shared = given.keys() & values.keys()
             if all(given[name] == values[name] for name in shared) and bool(shared or not values):
                 return None if row[REF] is None else str(row[REF])
-        return None
+        # None means that the undo names nothing, like that of a failed step, which has returned no id.
+        return None if None in fields.values() else _argument_as_id(rows, values)
 
     def _unknown_id(self, rows: list[Record], values: Collection[str]) -> str | None:
         """Return the id with which an undo names its object, if no call of this run took or returned it."""
@@ -577,6 +578,18 @@ class ObservedSystem(System):
 
     def _note(self, text: str) -> None:
         self.notes.setdefault(text)
+
+
+def _argument_as_id(rows: list[Record], values: Mapping[str, str]) -> str | None:
+    """Return an argument of a step that its undo passes in another field, instead of the step's reference."""
+    if any(row[REF] is None for row in rows):
+        return None
+    for row in reversed(rows):
+        given = dict(leaves(row["arguments"]))
+        for name, value in values.items():
+            if name not in given and value in given.values():
+                return value
+    return None
 
 
 def _values(undo: Operation, args: Record) -> Record:
