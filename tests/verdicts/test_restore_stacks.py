@@ -2,11 +2,12 @@
 
 import itertools
 import logging
+from contextlib import suppress
 
 import pytest
 from tests.campaigns import explored, problems
 
-from sagaproof import ToolError, explore
+from sagaproof import ToolError, explore, observed, write
 
 log = logging.getLogger("restores")
 log.propagate = False
@@ -81,3 +82,75 @@ def test_every_correct_stack_of_four_steps_passes(has_keys):
 )
 def test_a_bug_in_such_a_stack_is_the_only_problem(steps, bug, expected):
     assert problems_of(steps.split(), bug=bug) == {expected}
+
+
+@pytest.mark.parametrize("steps", ["credit pending open solved", "pending credit open solved"])
+def test_a_step_that_sets_a_value_back_is_no_compensation_in_a_saga_without_any(steps):
+    @explore(level="basic", families=["rejection"])
+    def test(world):
+        world.billing.add_customer("cus_7")
+        world.crm.add_ticket("9104", status="open")
+        try:
+            for step in steps.split():
+                if step == CREDIT:
+                    world.direct.billing.issue_credit(customer="cus_7", amount=100)
+                else:
+                    world.direct.crm.set_ticket_status(ticket_id="9104", status=step)
+        except ToolError:
+            return "compensated"
+        return "completed"
+
+    assert problems(explored(test)) == {"missing-compensation"}
+
+
+def test_a_swallowed_release_is_found_beside_a_missing_compensation():
+    @explore(level="basic", families=["rejection"])
+    def test(world):
+        world.billing.add_customer("cus_7")
+        world.crm.add_ticket("9104", status="open")
+        try:
+            world.direct.billing.issue_credit(customer="cus_7", amount=100)
+            world.direct.crm.set_ticket_status(ticket_id="9104", status="pending")
+        except ToolError:
+            return "compensated"
+        with suppress(ToolError):
+            world.direct.crm.set_ticket_status(ticket_id="9104", status="open")
+        return "completed"
+
+    assert problems(explored(test)) == {"missing-compensation", "silent-compensation-failure"}
+
+
+class Tickets:
+    def __init__(self):
+        self.status = "open"
+
+    def get(self, ticket):
+        return {"id": ticket, "status": self.status}
+
+    def set_status(self, ticket, status):
+        self.status = status
+        return self.get(ticket)
+
+    def close(self, ticket):
+        return {"id": f"closed_{ticket}"}
+
+
+@pytest.mark.parametrize("steps", ["solved pending solved open", "pending solved pending solved"])
+@pytest.mark.parametrize(("order", "expected"), [(reversed, set()), (list, {"wrong-compensation-order"})])
+def test_equal_restores_of_an_observed_service_belong_to_different_steps(steps, order, expected):
+    def saga(tickets):
+        previous = []
+        try:
+            for step in steps.split():
+                previous.append(tickets.get("t_1")["status"])
+                tickets.set_status("t_1", step)
+            tickets.close("t_1")
+        except ToolError:
+            for status in order(previous):
+                tickets.set_status("t_1", status)
+            raise
+
+    update = write("set_status", undo="set_status", ref="ticket", idempotent=True)
+    systems = [observed(Tickets, reads=["get"], writes=[update, write("close")])]
+    test = explore(saga=saga, systems=systems)(lambda: saga(Tickets()))
+    assert problems(explored(test, "tickets.close.1=422")) == expected

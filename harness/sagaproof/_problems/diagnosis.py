@@ -621,6 +621,11 @@ class _Diagnosis:
         if not any(fate.is_raised for fate in fates):
             # An update that sets an earlier value in every run may be a step of a saga without a rollback.
             may_be_step = undo.operation.is_update and self._history.is_routine(undo)
+            skipped = self._showing(Mistake.MISSING_COMPENSATION)
+            if may_be_step and skipped and not self._history.undo_calls:
+                # The saga has given up there without compensating anything, as after any other step.
+                slug = skipped[0]
+                return self._declared_cause(slug, Mistake.MISSING_COMPENSATION, self._call_of(slug))
             unless = [Mistake.MISSING_COMPENSATION] if may_be_step else []
             return self._cause(Mistake.SILENT_COMPENSATION_FAILURE, undo, *unless)
         return self._cause(Mistake.MISSING_ESCALATION, undo, Mistake.SILENT_COMPENSATION_FAILURE)

@@ -63,7 +63,9 @@ class Updates:
         fitting = [update for update in stack if update.is_undone_by(args)]
         if not fitting:
             return None
-        target = max(fitting, key=lambda update: (not update.is_passed, update.effect))
+        # A rollback in the wrong order has passed several. It gives each of them a restore of its own.
+        restored = [update for _, update in self._restores]
+        target = max(fitting, key=lambda one: (not one.is_passed, one not in restored, one.effect))
         for last_args, last in self._restores[-1:]:
             # This is a retry, unless a mock without state has shown the same value before both updates.
             skips_updates = target.effect < last.effect and target is not last.previous
