@@ -1,6 +1,8 @@
 """The audit does no harm: not to files and processes, and not to the results of the suite."""
 
+import importlib.util
 import json
+import socket
 import sqlite3
 import textwrap
 from contextlib import closing
@@ -83,6 +85,7 @@ def test_an_existing_file_stays_and_the_attempt_is_no_problem(example, handler, 
     before = files_of(project)
     ran = project.run(*AUDIT).came_to(5, passed=1).audited(problems=0, sites=0, unexplored=1)
     ran.shows(rf"gap: test_app.py::test_run: stopped an attempt to {named} \S*exports\S* at \S*app.py:\d+")
+    ran.says("1 whose error paths were all stopped")
     assert files_of(project) == before
 
 
@@ -141,13 +144,41 @@ def test_the_application_is_contained_in_a_teardown(example):
 
 def test_other_faults_of_a_test_are_still_judged_and_reported_with_the_gap(example):
     project = project_with(example, "shutil.rmtree('exports')", after="subscribe()")
-    ran = project.run(*AUDIT, "--saga-report=out").came_to(1, passed=1).audited(problems=1)
+    ran = project.run(*AUDIT, "--saga-report=out").came_to(1, passed=1)
+    ran.audited(problems=1, sites=1, unexplored=1).says("1 whose error paths were all stopped")
     [scenario] = json.loads(ran.text("out/report.json"))["scenarios"]
     assert [problem["id"] for problem in scenario["problems"]] == ["ignored-failure"]
     assert "stopped runs" in [notice["subject"] for notice in scenario["notices"]]
     replay = [*printed_command(ran, "pytest")[:1], "--saga-plan=shop.post_exports.1=503"]
     project.run(*replay).came_to(4, passed=1).says("stopped an attempt to remove")
     assert (project.path / "exports/old.csv").exists()
+
+
+def test_a_site_is_explored_if_some_of_its_faults_are_judged(example):
+    handler = "if isinstance(sys.exception(), requests.Timeout):\n    shutil.rmtree('exports')"
+    ran = project_with(example, handler).run(*AUDIT).came_to(0, passed=1).audited(sites=1, unexplored=0)
+    ran.says("stopped an attempt to remove")
+
+
+def test_a_stopped_site_is_told_from_another_caller_of_the_same_helper(example):
+    project = project_with(example, "pass", after="subscribe()")
+    (project.path / "app.py").write_text(
+        textwrap.dedent("""
+            import shutil, requests
+
+            def post(path):
+                requests.post(f"https://shop.test/{path}", timeout=5).raise_for_status()
+
+            def run(folder):
+                post("orders")
+                try:
+                    post("exports")
+                except requests.RequestException:
+                    shutil.rmtree("exports")
+        """)
+    )
+    ran = project.run("--saga-audit", "-v").audited(sites=1, unexplored=1)
+    ran.shows(r"/orders at .*: explored").shows(r"/exports at .*: whose error paths were all stopped")
 
 
 @pytest.mark.integration
@@ -242,6 +273,24 @@ def test_a_saga_that_blocks_is_a_problem_and_other_tests_go_on(example, before):
 
 
 @pytest.mark.integration
+def test_a_slow_error_path_is_no_problem_although_another_one_blocks(example):
+    after = """
+try:
+    requests.post("https://shop.test/receipts", timeout=5).raise_for_status()
+except requests.Timeout:
+    from sagaproof._sandbox import real_time
+    real_time.sleep(1.5)
+    raise
+"""
+    project = project_with(example, "threading.Event().wait()", after=after)
+    ran = project.run(*AUDIT, "--saga-report=out", apart=True).came_to(1, passed=1).audited(sites=2)
+    [scenario] = json.loads(ran.text("out/report.json"))["scenarios"]
+    hangs = [problem for problem in scenario["problems"] if problem["id"] == "no-end"]
+    assert hangs
+    assert "receipts" not in json.dumps([(hang["plan"], hang["locations"]) for hang in hangs])
+
+
+@pytest.mark.integration
 def test_a_teardown_that_blocks_is_ended_and_named(example):
     conftest = """
         import pytest, app
@@ -265,11 +314,35 @@ def test_a_teardown_that_blocks_is_ended_and_named(example):
 CONNECT = "import asyncio, uvloop; uvloop.run(asyncio.open_connection('127.0.0.1', 1))"
 
 
+CURL = "curl = pycurl.Curl(); curl.setopt(pycurl.URL, URL); curl.setopt(pycurl.TIMEOUT, 1)"
+CALL = "insecure_channel(ADDRESS).unary_unary('/shop/Cancel')(b'', timeout=1)"
+
+
 @pytest.mark.integration
-def test_uvloop_makes_no_connection_on_an_error_path(example):
-    pytest.importorskip("uvloop", reason="needs uvloop")
-    ran = project_with(example, CONNECT).run(*AUDIT, apart=True).came_to(5, passed=1)
-    ran.says("stopped an attempt to use uvloop")
+@pytest.mark.parametrize(
+    ("library", "handler"),
+    [
+        ("uvloop", "uvloop.run(asyncio.open_connection(*ADDRESS.split(':')))"),
+        ("pycurl", f"{CURL}; curl.perform()"),
+        ("pycurl", f"{CURL}; multi = pycurl.CurlMulti(); multi.add_handle(curl); multi.perform()"),
+        ("curl_cffi", "curl_cffi.requests.post(URL, timeout=1)"),
+        ("curl_cffi", "async def post(): await curl_cffi.AsyncSession().post(URL)\nasyncio.run(post())"),
+        ("grpc", f"grpc.{CALL}"),
+        ("grpc", f"async def call(): await grpc.aio.{CALL}\nasyncio.run(call())"),
+    ],
+    ids=["uvloop", "pycurl", "pycurl multi", "curl_cffi", "curl_cffi async", "grpc", "grpc async"],
+)
+def test_a_native_client_makes_no_connection_on_an_error_path(example, library, handler):
+    if not importlib.util.find_spec(library):
+        pytest.skip(f"needs {library}")
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        address = f"127.0.0.1:{server.getsockname()[1]}"
+        before = f"import asyncio, {library}; ADDRESS = {address!r}; URL = 'http://' + ADDRESS"
+        ran = project_with(example, handler, before=before).run(*AUDIT, apart=True).came_to(5, passed=1)
+        ran.says(f"stopped an attempt to use {library}")
+        server.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            server.accept()
 
 
 @pytest.mark.integration
@@ -327,6 +400,27 @@ def test_faulted_runs_add_no_coverage(example, option):
         return json.loads(ran.text("coverage.json"))["files"]["app.py"]["executed_lines"]
 
     assert executed("--saga-audit") == executed()
+
+
+@pytest.mark.integration
+def test_a_test_without_coverage_does_not_resume_it_for_later_tests(example):
+    uncovered = f"import pytest\npytestmark = pytest.mark.no_cover\n{TEST_WITH_PROBLEM}"
+    project = project_with(example, "print('failed')", test_a=uncovered)
+
+    def executed(*options):
+        ran = project.run("--cov=app", "--cov-report=json", *options, apart=True).came_to(passed=2)
+        return json.loads(ran.text("coverage.json"))["files"]["app.py"]["executed_lines"]
+
+    assert executed("--saga-audit") == executed()
+
+
+@pytest.mark.integration
+def test_the_totals_say_that_a_worker_was_lost(example):
+    crash = "import os\n\ndef test_crash():\n    os._exit(1)"
+    project = project_with(example, "pass", test_crash=crash, test_news=TEST_WITH_PROBLEM)
+    ran = project.run(*AUDIT, "-n1", apart=True).came_to(1, passed=2, failed=1)
+    ran.says("the results of worker gw0 are lost", "[ignored-failure]")
+    ran.shows(r"1 call site explored in \d+ runs, 0 not explored, without those of 1 lost worker")
 
 
 def test_x_is_named_as_the_reason(example):

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 import pytest
 
 from sagaproof._inference.reactions import Place
+from sagaproof._inference.recording import Call, Recording
 from sagaproof._inference.write_watcher import SeenWrite
 
 _TESTS_PER_SITE: Final = 3
@@ -58,6 +59,28 @@ def sites_of(writes: Sequence[SeenWrite]) -> frozenset[Site]:
         sites.add(site)
         previous, previous_line = site.key, write.test_line
     return frozenset(sites)
+
+
+def stopped_sites(recording: Recording) -> set[str]:
+    """Return the keys of the sites at which every recorded fault led to an attempt that was stopped."""
+    stopped: set[str] = set()
+    judged: set[str] = set()
+    for run in recording.faulted:
+        if (call := run.failed_call) is not None:
+            writes = [write for write in recording.saga.writes if _is_same_write(write, call)]
+            keys = stopped if run.history.is_aborted else judged
+            keys.update(site.key for site in sites_of(writes))
+    return stopped - judged
+
+
+def _is_same_write(write: SeenWrite, call: Call) -> bool:
+    """Whether a call of a recorded run repeats a write that was watched. Their paths may have other ids."""
+    watched, recorded = write.target, call.request.target
+    if (watched.method or watched.path) != (recorded.method or recorded.path):
+        return False
+    # A watched write also has the callers in the thread or task that waits for it.
+    lines = {(caller.code, caller.line) for caller in write.callers}
+    return watched.host == recorded.host and all((one.code, one.line) in lines for one in call.callers)
 
 
 class Candidate(NamedTuple):

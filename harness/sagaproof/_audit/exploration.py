@@ -6,12 +6,12 @@ import linecache
 import shlex
 from collections.abc import Collection
 from dataclasses import replace
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from sagaproof._api.campaigns import run_campaign
 from sagaproof._api.explored_test import Exploration, parse_arguments
 from sagaproof._api.subjects import subject_of_test, systems_of_test
-from sagaproof._audit.call_sites import Site, sites_of
+from sagaproof._audit.call_sites import sites_of, stopped_sites
 from sagaproof._audit.results import Obstacle, TestResult
 from sagaproof._drivers.existing_test import described
 from sagaproof._inference.inference import Inference
@@ -34,14 +34,16 @@ from sagaproof._sandbox import real_time
 from sagaproof._search.campaign import Campaign
 from sagaproof.errors import SagaproofError
 
-_SLOWDOWN_MAX: Final = 5
-
 
 class Explored(NamedTuple):
-    """The result of a test, the sites that got faults, and the obstacle for its other sites."""
+    """The result of a test, and the obstacle for its sites.
+
+    `sites` has those that got faults, by key. They have an obstacle of their own, which is empty if they were
+    explored.
+    """
 
     result: TestResult
-    sites: frozenset[Site]
+    sites: dict[str, str]
     obstacle: Obstacle
 
 
@@ -72,13 +74,14 @@ def explore_test(
         "trace": [],
         "whole": "",
     }
-    sites: frozenset[Site] = frozenset()
+    sites: dict[str, str] = {}
     try:
         with test.contained():
             recording = Recorder(test, loaded_modules, deadline).record(happy_path_only=True)
             obstacle = _explore_recording(test, recording, session, deadline, result, helpers)
+        sites = dict.fromkeys(stopped_sites(recording), Obstacle.STOPPED)
         if result["is_explored"]:
-            sites = sites_of(recording.saga.writes)
+            sites = {site.key: sites.get(site.key, "") for site in sites_of(recording.saga.writes)}
     except KeyboardInterrupt:
         obstacle = Obstacle.INTERRUPTED
     except SagaproofError as error:
@@ -108,7 +111,7 @@ def _explore_recording(  # noqa: PLR0917
 
     def explore(inference: Inference) -> bool:
         try:
-            campaign = _run_campaign(test, inference, session, deadline, has_blocked=recording.has_blocked)
+            campaign = _run_campaign(test, inference, session, deadline)
         except SagaproofError as error:
             result["reason"] = error.what
             return False
@@ -130,7 +133,7 @@ def _explore_recording(  # noqa: PLR0917
 
 
 def _run_campaign(
-    test: RepeatedTest, inference: Inference, session: PytestSession, deadline: float, *, has_blocked: bool
+    test: RepeatedTest, inference: Inference, session: PytestSession, deadline: float
 ) -> Campaign:
     options, nodeid = session.options, test.item.nodeid
     arguments = parse_arguments(inference.arguments(), inference.options(), nodeid)
@@ -138,9 +141,6 @@ def _run_campaign(
     settings = options.settings_for(exploration)
     if deadline != float("inf"):
         settings = replace(settings, seconds_max=max(deadline - real_time.monotonic(), 1.0))
-    if has_blocked:  # the recording has waited for the whole limit, and the same runs will block again
-        limit_s = min(settings.limits.real_s_max, max(1.0, _SLOWDOWN_MAX * (test.first_s or 0.0)))
-        settings = replace(settings, limits=replace(settings.limits, real_s_max=limit_s))
     # The runs need the fixtures of this process.
     settings = replace(settings, executor="", workers=1)
     world = WorldHandle(systems_of_test(exploration, options.project))

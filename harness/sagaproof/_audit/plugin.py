@@ -135,14 +135,14 @@ class Audit:
             deadline = end if is_last else min(end, now + seconds_of_one_test)
             test = RepeatedTest(candidate.item, self._containment)
             explored = explore_test(test, self._session, loaded, deadline, helpers)
-            keys = {site.key for site in explored.sites}
+            keys = {key for key, obstacle in explored.sites.items() if not obstacle}
             self._sites.give_back(site for site in taken if site.key not in keys)
             explored.result["sites"] = sorted({site.key for site in taken})
             self._obstacles |= dict.fromkeys(keys, "")
             for site in taken:
                 # A test of a failure says less about a site than one that could not be explored.
                 if self._obstacles.get(site.key, Obstacle.ONLY_FAILURES) == Obstacle.ONLY_FAILURES:
-                    self._obstacles[site.key] = explored.obstacle
+                    self._obstacles[site.key] = explored.sites.get(site.key, explored.obstacle)
             self._add(explored)
         self._show_progress("")
 

@@ -12,6 +12,7 @@ class Obstacle(StrEnum):
     NO_PASSING_TEST = "reached only by tests that did not pass"
     ONLY_FAILURES = "reached only by tests of failures"
     OUTSIDE_SAGA = "reached only outside the call that was explored"
+    STOPPED = "whose error paths were all stopped"
     ERROR = "in tests that could not be explored"
     TIME = "left when the time ran out"
     INTERRUPTED = "left when the audit was interrupted"

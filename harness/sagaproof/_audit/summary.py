@@ -18,6 +18,7 @@ _ALSO_MAX: Final = 3
 _WARNINGS_MAX: Final = 3
 _ADVICE: Final[dict[str, str]] = {
     Obstacle.OUTSIDE_SAGA: "; add a test for each (-v lists them)",
+    Obstacle.STOPPED: "; mock the calls that the gaps name",
     Obstacle.TIME: "; raise it with --saga-seconds, or select fewer tests",
     Obstacle.FAILED_FIRST: "; fix the test, or leave out -x and --maxfail",
 }
@@ -127,7 +128,7 @@ def _test_lines(test: TestResult, results: Results, *, verbose: bool) -> Iterato
 
 def _stopped_lines(test: TestResult) -> Iterator[str]:
     for attempt in test["stopped"]:
-        yield f"gap: {test['nodeid']}: stopped an attempt to {attempt}; that error path is not judged"
+        yield f"gap: {test['nodeid']}: stopped an attempt to {attempt}; what would follow it is not judged"
 
 
 def _condensed_messages(tests: list[TestResult]) -> Iterator[str]:

@@ -64,11 +64,6 @@ class RecordedRuns:
         finally:
             self._world.close()
 
-    @property
-    def has_blocked(self) -> bool:
-        """Whether a run has used up its real time."""
-        return self._runner.has_blocked
-
     def _dispatcher(self, *arguments: Any) -> Dispatcher:
         self._services = UndeclaredServices(self._watcher, self._reactions, self._around_saga, *arguments)
         return self._services

@@ -108,7 +108,7 @@ class Recorder:
             recording = Recording(saga, runs.host.is_request, fault_free, [], [])
             if not (happy_path_only and recording.failures_of_test()):
                 self._record_faults(recording, runs)
-            return recording._replace(has_blocked=runs.has_blocked)
+            return recording
 
     def _record_faults(self, recording: Recording, runs: RecordedRuns) -> None:
         """Add a run for each fault, until half of the time is left for the exploration."""

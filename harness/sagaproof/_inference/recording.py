@@ -139,7 +139,7 @@ class Recording(NamedTuple):
     """The recorded runs of a test. `is_request` says that the saga returns a test client's response.
 
     `skipped` are the faults for which there was no time. `database_error` says why the saga was recorded
-    without its database. It `has_blocked` if a run was stopped because it used up its real time.
+    without its database.
     """
 
     saga: Saga
@@ -148,7 +148,6 @@ class Recording(NamedTuple):
     faulted: list[Run]
     skipped: list[Injection]
     database_error: str = ""
-    has_blocked: bool = False
 
     def failures_of_test(self) -> list[str]:
         """Describe what goes wrong without any fault. The happy path has nothing to list."""

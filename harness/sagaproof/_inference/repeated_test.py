@@ -45,15 +45,15 @@ def containment_for(config: pytest.Config) -> Containment:
 class RepeatedTest(PlainRuns):
     """The runs of one test. `count` says how often its function was called.
 
-    `first_s` is the time that the first run took. `error` says why there can be no further run.
+    `error` says why there can be no further run.
     """
 
     def __init__(self, item: pytest.Function, containment: Containment) -> None:
         super().__init__(item)
         self.item = item
         self.count = 0
-        self.first_s: float | None = None
         self.error: UsageError | None = None
+        self._first_s: float | None = None
         self._containment = containment
         self._thread = threading.get_ident()
         self._left_s = float("inf")
@@ -88,15 +88,15 @@ class RepeatedTest(PlainRuns):
             call(args, kwargs)
 
         limit_s = _FIRST_LIMIT_S
-        if self.first_s is not None:
-            limit_s = max(_LEAST_LIMIT_S, _SLOWDOWN_MAX * self.first_s)
+        if self._first_s is not None:
+            limit_s = max(_LEAST_LIMIT_S, _SLOWDOWN_MAX * self._first_s)
         began, self._left_s = real_time.monotonic(), limit_s
         try:
             super().run(counted)
         finally:
             self._left_s = float("inf")
-            if self.first_s is None:
-                self.first_s = real_time.monotonic() - began
+            if self._first_s is None:
+                self._first_s = real_time.monotonic() - began
             if library := self._containment.unguarded:
                 self.error = UsageError(
                     f"it uses {library}, whose connections cannot be guarded",

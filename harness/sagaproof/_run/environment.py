@@ -39,9 +39,6 @@ STOPPED_RUNS = "stopped runs"
 """The name of the gap for the runs that an audit has stopped."""
 
 _NOTES_MAX = 20
-_HANGS_AT_FULL_LIMIT = 2
-_SHORT_LIMIT_S = 1.0
-"""After two runs have hung, later ones are stopped sooner: a saga that hangs does so under many plans."""
 
 
 class Observer(Protocol):
@@ -131,7 +128,6 @@ class Environment:
         self._watchdog = Watchdog(limits.real_s_max)
         self._threads = ThreadsOfRun()
         self._stack = ExitStack()
-        self._hangs = 0
         self._disproved: set[str] = set()
         self._notes: dict[str, Notice] = {}
         self._passed_writes: dict[str, set[str]] = {}
@@ -263,10 +259,6 @@ class Environment:
     def end(self, loop: LoopReport | None, *, died: bool = False) -> None:
         """End a process: return to real time, and note what it left running unless it `died`."""
         self._watchdog.end()
-        if self._watchdog.hung_at:
-            self._hangs += 1
-            if self._hangs >= _HANGS_AT_FULL_LIMIT:
-                self._watchdog.limit_s = min(self._watchdog.limit_s, _SHORT_LIMIT_S)
         if self._is_setting_up:
             self._time.prepare(self.world.clock)
         else:
@@ -339,11 +331,6 @@ class Environment:
     def threads_left(self) -> tuple[threading.Thread, ...]:
         """The threads that outlived the last process."""
         return self._threads.alive
-
-    @property
-    def has_blocked(self) -> bool:
-        """Whether any process has used up its real time."""
-        return self._hangs > 0
 
     @property
     def seconds_max(self) -> float:

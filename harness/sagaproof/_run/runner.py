@@ -167,11 +167,6 @@ class Runner:
         """Whether a run has tried to reach a real host. It raises `LeakError` when it ends."""
         return self._env.has_leaked
 
-    @property
-    def has_blocked(self) -> bool:
-        """Whether a run was stopped because it used up its real time."""
-        return self._env.has_blocked
-
     def forget_leaks(self) -> None:
         """Let further runs take place after a `LeakError`."""
         self._env.forget_leaks()

@@ -168,6 +168,8 @@ def _called_by_user(frame: FrameType) -> str:
 
 _TICK_S: Final = 0.05
 _AGAIN_S: Final = 1.0
+_SHORT_LIMIT_S: Final = 1.0
+_SLOWDOWN_MAX: Final = 2
 
 
 class Watchdog:
@@ -197,6 +199,9 @@ class Watchdog:
         self._kept_off = 0.0
         self._thread = 0
         self._base: FrameType | None = None
+        self._hung_sites: set[str] = set()
+        self._longest_s = 0.0
+        """The duration of the longest run that has ended by itself."""
 
     def __enter__(self) -> Self:
         self._start_alarm(with_signal=SignalAlarm.is_free())
@@ -271,9 +276,13 @@ class Watchdog:
             return
 
     def _end(self) -> None:
-        self._running = False
+        was_running, self._running = self._running, False
         with self._lock:  # waits for a check in another thread to finish
             pass
+        if self.hung_at:
+            self._hung_sites.add(self.hung_at)
+        elif was_running:
+            self._longest_s = max(self._longest_s, real_time.monotonic() - self._begun)
         if self._strikes and self._thread == get_ident():
             # A pending stop arrives here at the latest. Withdrawing it would leave CPython 3.11 with a
             # flag that is never cleared: slow from then on, and in an endless loop under a tracer.
@@ -313,28 +322,41 @@ class Watchdog:
     def _judge(self, frame: FrameType) -> str:
         """Return the reason to stop the run now, or an empty string."""
         now, base = real_time.monotonic(), self._base
-        if now < self._due:
+        limit_s = self._limit_at(frame, now)
+        if now < self._due and (self._strikes or limit_s == self.limit_s):
             share = self._waits.sample(self._runs, self._thread, frame, base, now)
             if self._looked_at != self._runs:
                 self._looked_at, self._kept_off = self._runs, share.waited_for
             return ""
         if base is None or not _is_inside(frame, base) or (self._strikes and not _is_of_saga(frame, base)):
             return ""
-        if not self._strikes and self._is_early(now):
+        if not self._strikes and self._is_early(now, limit_s):
             return ""
         site = site_of_frame(frame, base)
         self._strikes += 1
         if self._strikes == 1:
             self.hung_at = site
             self._due = now + _AGAIN_S
-        return f"hung for {self.limit_s:g} s of real time at {site}"
+        return f"hung for {limit_s:g} s of real time at {site}"
 
-    def _is_early(self, now: float) -> bool:
+    def _limit_at(self, frame: FrameType, now: float) -> float:
+        """Return the limit of a run that is now at this frame.
+
+        A saga that hangs does so under many plans, so the limit is shorter at a line where a run has hung. A
+        run that is slow at any other line may still end.
+        """
+        short_s = max(_SHORT_LIMIT_S, round(_SLOWDOWN_MAX * self._longest_s, 1))
+        is_slow = short_s <= now - self._begun
+        if is_slow and site_of_frame(frame, self._base) in self._hung_sites:
+            return min(short_s, self.limit_s)
+        return self.limit_s
+
+    def _is_early(self, now: float, limit_s: float) -> bool:
         """Extend the deadline by the time spent waiting for a CPU, and return whether time is left."""
         if self._looked_at != self._runs:
             return False
         kept_off = cpu_times(self._thread).waited_for - self._kept_off
-        left = self.limit_s - (now - self._begun - kept_off)
+        left = limit_s - (now - self._begun - kept_off)
         self._due = max(self._due, now + left)
         return left > 0
 

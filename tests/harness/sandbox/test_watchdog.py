@@ -241,6 +241,27 @@ def test_each_run_has_the_whole_limit(watchdog: Watchdog) -> None:
     watchdog.end()
 
 
+@pytest.fixture
+def after_a_hang(watchdog: Watchdog, monkeypatch: pytest.MonkeyPatch) -> Watchdog:
+    """A watchdog that has stopped `block`, and whose whole limit no test will reach."""
+    monkeypatch.setattr(watchdog_module, "_SHORT_LIMIT_S", 0.05)
+    guarded(block, watchdog)
+    watchdog.limit_s = 2 * LONG_S
+    return watchdog
+
+
+def test_a_run_is_stopped_sooner_at_a_line_where_another_has_hung(after_a_hang: Watchdog) -> None:
+    assert "hung for 0.05 s" in guarded(block, after_a_hang).why
+
+
+def test_a_slow_run_at_another_line_ends_and_gives_later_runs_more_time(after_a_hang: Watchdog) -> None:
+    after_a_hang.begin()
+    take(0.2)
+    after_a_hang.end()
+    assert after_a_hang.hung_at == ""
+    assert float(guarded(block, after_a_hang).why.split()[2]) >= 0.4
+
+
 def test_a_late_stop_does_not_hit_whoever_called_the_run(watchdog: Watchdog) -> None:
     watchdog.begin()
     begun = real_time.monotonic()
