@@ -161,22 +161,20 @@ def test_a_site_is_explored_if_some_of_its_faults_are_judged(example):
 
 
 def test_a_stopped_site_is_told_from_another_caller_of_the_same_helper(example):
-    project = project_with(example, "pass", after="subscribe()")
-    (project.path / "app.py").write_text(
-        textwrap.dedent("""
-            import shutil, requests
+    app = """
+        import shutil, requests
 
-            def post(path):
-                requests.post(f"https://shop.test/{path}", timeout=5).raise_for_status()
+        def post(path):
+            requests.post(f"https://shop.test/{path}", timeout=5).raise_for_status()
 
-            def run(folder):
-                post("orders")
-                try:
-                    post("exports")
-                except requests.RequestException:
-                    shutil.rmtree("exports")
-        """)
-    )
+        def run(folder):
+            post("orders")
+            try:
+                post("exports")
+            except requests.RequestException:
+                shutil.rmtree("exports")
+    """
+    project = project_with(example, "pass", app=app)
     ran = project.run("--saga-audit", "-v").audited(sites=1, unexplored=1)
     ran.shows(r"/orders at .*: explored").shows(r"/exports at .*: whose error paths were all stopped")
 
@@ -390,28 +388,24 @@ def test_the_printed_number_of_runs_is_how_often_the_audit_ran_the_tests(example
     assert ran.audit_runs == len(ran.text("runs.txt")) - 2  # pytest itself has run each once
 
 
+def executed_lines(project, *options, code=0, passed):
+    ran = project.run("--cov=app", "--cov-report=json", *options, apart=True).came_to(code, passed=passed)
+    return json.loads(ran.text("coverage.json"))["files"]["app.py"]["executed_lines"]
+
+
 @pytest.mark.integration
 @pytest.mark.parametrize("option", ["--cov-context=test", "-n1", "--cov-branch"])
 def test_faulted_runs_add_no_coverage(example, option):
     project = project_with(example, "print('failed')")
-
-    def executed(*options):
-        ran = project.run("--cov=app", "--cov-report=json", option, *options, apart=True).came_to(0, passed=1)
-        return json.loads(ran.text("coverage.json"))["files"]["app.py"]["executed_lines"]
-
-    assert executed("--saga-audit") == executed()
+    audited = executed_lines(project, option, "--saga-audit", passed=1)
+    assert audited == executed_lines(project, option, passed=1)
 
 
 @pytest.mark.integration
 def test_a_test_without_coverage_does_not_resume_it_for_later_tests(example):
     uncovered = f"import pytest\npytestmark = pytest.mark.no_cover\n{TEST_WITH_PROBLEM}"
     project = project_with(example, "print('failed')", test_a=uncovered)
-
-    def executed(*options):
-        ran = project.run("--cov=app", "--cov-report=json", *options, apart=True).came_to(passed=2)
-        return json.loads(ran.text("coverage.json"))["files"]["app.py"]["executed_lines"]
-
-    assert executed("--saga-audit") == executed()
+    assert executed_lines(project, "--saga-audit", code=1, passed=2) == executed_lines(project, passed=2)
 
 
 @pytest.mark.integration

@@ -345,6 +345,8 @@ class Watchdog:
         A saga that hangs does so under many plans, so the limit is shorter at a line where a run has hung. A
         run that is slow at any other line may still end.
         """
+        if not self._hung_sites:
+            return self.limit_s
         short_s = max(_SHORT_LIMIT_S, round(_SLOWDOWN_MAX * self._longest_s, 1))
         is_slow = short_s <= now - self._begun
         if is_slow and site_of_frame(frame, self._base) in self._hung_sites:

@@ -119,7 +119,7 @@ def _follows_failure(history: History, call: Call) -> bool:
         # The model may request anything, so only a failure in the same tool call counts.
         return any(has_failed(history.events, began, call.started) for began in requests)
     if any(at < call.started for at in history.failed_relays):
-        return True  # a request to the model has failed
+        return True  # the result of a tool has not reached the model
     return any(
         isinstance(event, GaveUp) or (isinstance(event, Responded) and not history.calls[event.call].ok)
         for event in history.events[: call.started]
