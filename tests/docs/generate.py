@@ -163,8 +163,8 @@ def _where(fault: Fault) -> str:
 def _calls(fault: Fault) -> str:
     if fault.trait is not None:
         return _TRAITS[fault.trait]
-    if fault.family == "redirect":
-        return "writes over HTTP"
+    if fault.needs_http:
+        return "writes over HTTP" if fault.writes_only else "calls over HTTP"
     if fault.needs_key:
         return "writes with a key"
     return "writes" if fault.writes_only else "reads" if fault.reads_only else "every call"

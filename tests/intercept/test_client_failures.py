@@ -202,6 +202,12 @@ def test_a_row_fails_like_the_real_library(name, failure):
     assert ending(lambda: client.fail(outcome(failure), TARGET, 7)) == expected
 
 
+@pytest.mark.parametrize("name", ["redis", "pymongo", "smtplib", "aiosmtplib"])
+def test_without_http_an_error_after_the_effect_is_a_lost_connection(name):
+    fail = partial(client_of(CLIENTS[name][0]).fail, target=TARGET, call=7)
+    assert ending(lambda: fail(outcome(500))) == ending(lambda: fail(outcome("reset")))
+
+
 def call_urllib3(port, timeout, method):
     return urllib3.request(method, url(port), timeout=timeout)
 

@@ -214,6 +214,7 @@ def stage(request, server):
     [
         ("", 201, 1, 1),
         ("503", 503, 0, 0),
+        ("503-html", 503, 0, 0),
         ("422", 422, 0, 0),
         ("429", 429, 0, 0),
         ("500-applied", 500, 1, 1),
@@ -241,7 +242,8 @@ def test_fault_table(stage, name, fault, seen, applied, applied_in_the_end):
             status, headers, body = client.post(url)
             assert status == seen
             assert headers.get("retry-after") == ("2" if fault == "429" else None)
-            assert body.startswith({201: b'{"id":', 200: b"<!DOCTYPE"}.get(status, b'{"error":'))
+            start = b'{"id":' if status == 201 else b'{"error":'
+            assert body.startswith(b"<!DOCTYPE" if fault in {"garbage", "503-html"} else start)
         assert count() == applied
         gate.deliver_late_calls()
         assert count() == applied_in_the_end

@@ -92,7 +92,7 @@ def plans(draw: st.DrawFn) -> Plan:
             for fault in FAULTS.values()
             if applicable(fault, known, Phase.FORWARD)
             and fault.learnt is not Observed.DEATH
-            and fault.family not in {"redirect", "activity"}
+            and fault.family not in {"redirect", "error page", "activity"}
         ]  # the dead make no further calls, and a direct call is neither redirected nor in an activity
         point = Point(known.full, draw(st.integers(1, 3)), draw(st.integers(1, 2)))
         times = draw(st.sampled_from([1, 2, ALL]))

@@ -10,7 +10,7 @@ from sagaproof._inject.reply import Admission
 from sagaproof._inject.response_faults import error_of
 from sagaproof._model.effect import Binding, Record
 from sagaproof._model.event import ConcurrentWrite, Ended, Landed, Rejected
-from sagaproof._model.fault import Application, Fault, Lands, Observed
+from sagaproof._model.fault import ERROR_PAGE, Application, Fault, Lands, Observed
 from sagaproof._model.operation import Operation
 from sagaproof._model.point import Phase
 from sagaproof._sandbox.call_sites import is_foreign
@@ -94,6 +94,8 @@ class Deliveries:
 
     def _stores_error(self, fault: Fault, admission: Admission) -> bool:
         """Return whether an injected error is stored under the call's idempotency key, which must be new."""
+        if fault.family == ERROR_PAGE:
+            return False  # the service has not seen the key
         key, system = admission.delivery.key, admission.system
         status = fault.status_at(admission.operation) if fault.learnt is Observed.STATUS else None
         if key is None or status is None or not (fault.stored or stores_error(system, status)):

@@ -617,7 +617,7 @@ class Gate:
         """Log what the caller receives. Calls that were delayed until an undo arrive after this."""
         world, actor = self.world, self.actor
         actor.process.raise_if_dead()
-        call, point, phase, observed, ok, status, body, _, _, _, _ = reply
+        call, point, phase, observed, ok, status, body, _, _, _, _, _ = reply
         response = Responded(world.clock.elapsed, call, point, ok, observed.value, status, body)
         if (attempt := current_attempt.get()) is not None:
             response = attempt.as_saga_learns(response)

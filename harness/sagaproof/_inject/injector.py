@@ -26,6 +26,11 @@ def require_applicable(fault: Fault, point: Point, operation: Operation, *, over
             f"{fault.name!r} cannot be injected at {point}, which is not an HTTP call",
             advice="Use 'lost' for a write that is applied although its caller gets an error.",
         )
+    if fault.needs_http and not over_http:
+        raise UsageError(
+            f"{fault.name!r} cannot be injected at {point}, which is not an HTTP call",
+            advice=f"Use '{fault.status}'.",
+        )
     if fault.family == ACTIVITY and current_attempt.get() is None:
         raise UsageError(
             f"{fault.name!r} cannot be injected at {point}, which is not a call of a Temporal activity",

@@ -28,6 +28,8 @@ class Reply(NamedTuple):
     """How long an asynchronous caller still has to wait for it."""
     replayed: bool = False
     """Whether it is the response that the service stored under the idempotency key."""
+    is_error_page: bool = False
+    """Whether a proxy has sent it, so that it has neither the format nor the headers of the service."""
 
 
 class Admission(NamedTuple):

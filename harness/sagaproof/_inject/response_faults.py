@@ -8,7 +8,7 @@ from email.utils import format_datetime
 from typing import Any, Final
 
 from sagaproof._inject.reply import Admission, Reply, service_reply
-from sagaproof._model.fault import REDIRECTS, Fault, Observed
+from sagaproof._model.fault import ERROR_PAGE, REDIRECTS, Fault, Observed
 from sagaproof._model.field_paths import read_path, with_path, without_path
 from sagaproof._model.operation import Operation
 from sagaproof._world.delivery import Handled
@@ -56,7 +56,7 @@ def faulty_reply(fault: Fault, admission: Admission, handled: Handled | None, wo
     logical = admission.logical
     return Reply(
         logical.index, admission.point, logical.phase, observed, ok=False, status=status, body=body,
-        retry_after=_retry_after(fault, world), wire=wire,
+        retry_after=_retry_after(fault, world), wire=wire, is_error_page=fault.family == ERROR_PAGE,
     )  # fmt: skip
 
 

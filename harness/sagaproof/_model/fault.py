@@ -81,6 +81,9 @@ class Damage(StrEnum):
 REDIRECTS = frozenset({Observed.REDIRECT_DOWN, Observed.REDIRECT_FORBIDDEN})
 """The results that only an HTTP call can have."""
 
+ERROR_PAGE = "error page"
+"""The family of the faults in which a proxy responds in place of the service."""
+
 ACTIVITY = "activity"
 """The family of the faults that only a call in an activity of a workflow engine can have."""
 
@@ -151,6 +154,11 @@ class Fault:
         return not self.phases
 
     @property
+    def needs_http(self) -> bool:
+        """Whether only a call over HTTP can have it."""
+        return self.learnt in REDIRECTS or self.family == ERROR_PAGE
+
+    @property
     def is_early(self) -> bool:
         """Whether it delivers an event earlier than usual."""
         return self.lands in {Lands.BEFORE_RESPONSE, Lands.BEFORE_COMMIT}
@@ -219,10 +227,8 @@ def can_forward(fault: Fault, operation: Operation) -> bool:
     """Whether the fault is possible without knowing more about an observed service than its declaration."""
     if FORWARDED not in operation.traits:
         return True
-    needs_http = (
-        fault.learnt in {Observed.TORN, Observed.GARBAGE, Observed.EMPTY} or fault.retry_after is not None
-    )
-    if (needs_http or fault.learnt in REDIRECTS) and NO_HTTP in operation.traits:
+    is_unreadable = fault.learnt in {Observed.TORN, Observed.GARBAGE, Observed.EMPTY}
+    if (is_unreadable or fault.retry_after is not None or fault.needs_http) and NO_HTTP in operation.traits:
         return False
     key_policy = fault.outlasts_key or fault.stored
     return (

@@ -5,7 +5,18 @@ from __future__ import annotations
 import errno
 from typing import Any, Final
 
-from sagaproof._model.fault import ACTIVITY, BATCH, CALLS, Application, Damage, Fault, Lands, Observed, Scope
+from sagaproof._model.fault import (
+    ACTIVITY,
+    BATCH,
+    CALLS,
+    ERROR_PAGE,
+    Application,
+    Damage,
+    Fault,
+    Lands,
+    Observed,
+    Scope,
+)
 from sagaproof._model.operation import COMMIT, MCP_RESULT, MODEL_REQUEST, Operation
 from sagaproof._model.point import Phase
 
@@ -312,6 +323,10 @@ _TABLE: Final = (
         "rounded", 31, "lie", Application.OFF, Observed.ANSWER,
         "applied with the amount off by one, as the response shows",
         trait="amount", writes_only=True, opt_in=True, spans=False,
+    ),
+    Fault(
+        "503-html", 68, ERROR_PAGE, _NO, Observed.STATUS, "not applied, 503 with an HTML page",
+        status=503, opt_in=True,
     ),
     _redirect("redirect", Observed.REDIRECT_DOWN, "refuses the connection"),
     _redirect("redirect-403", Observed.REDIRECT_FORBIDDEN, "returns 403"),

@@ -26,6 +26,10 @@ _HTML_PAGE: Final = (
     b"<!DOCTYPE html>\n<html><head><title>One moment, please</title></head>"
     b"<body><h1>One moment, please</h1></body></html>\n"
 )
+_ERROR_PAGE: Final = (
+    b"<!DOCTYPE html>\n<html><head><title>503 Service Temporarily Unavailable</title></head>"
+    b"<body><h1>503 Service Temporarily Unavailable</h1></body></html>\n"
+)
 
 
 class Dialect(Protocol):
@@ -52,8 +56,9 @@ def outcome_of(reply: Reply, dialect: Dialect) -> Outcome:
         return Truncated(response) if response.body else Failure.RESET
     if observed is Observed.EMPTY:
         response = Response(reply.status or 200)
-    elif observed is Observed.GARBAGE:
-        response = Response(reply.status or 200, [("content-type", "text/html; charset=utf-8")], _HTML_PAGE)
+    elif observed is Observed.GARBAGE or reply.is_error_page:
+        page = _ERROR_PAGE if reply.is_error_page else _HTML_PAGE
+        response = Response(reply.status or 200, [("content-type", "text/html; charset=utf-8")], page)
     else:
         response = dialect.encode(reply)
     retry_after = [] if reply.retry_after is None else [("retry-after", reply.retry_after)]

@@ -31,7 +31,7 @@ _REPLACED: Final = ("_dialect", "_declared", "hosts", "sends", "key_length_max",
 _HTTP_FAULTS: Final = frozenset(
     {
         *("500", "502", "503", "504", "422", "401", "403", "auth-expired", "revoked", "429-bare"),
-        *("refused", "outage", "outage-30s", "timeout", "slow", "lost", "500-applied", "torn"),
+        *("refused", "outage", "outage-30s", "timeout", "slow", "lost", "500-applied", "503-html", "torn"),
         *("late", "late-undo", "late-end", "duplicate", "again", "in-flight", "key-expired"),
         *("dropped", "dropped-after", "meddled", "consumed", "bounced"),
     }

@@ -61,7 +61,16 @@ def test_list_of_faults_says_when_each_is_tried(
     assert found.keys() == FAULTS.keys()
     assert {name: one["tried"] for name, one in found.items() if name in TRIED} == TRIED
     opt_in = {one["family"] for one in found.values() if one["opt_in"]}
-    assert opt_in == {"activity", "early event", "lie", "pause", "redelivery", "redirect", "schedule"}
+    assert opt_in == {
+        "activity",
+        "early event",
+        "error page",
+        "lie",
+        "pause",
+        "redelivery",
+        "redirect",
+        "schedule",
+    }
     assert (found["auth-expired"]["reaches"], found["removed"]["reaches"]) == ("system", "operation")
     assert found["500"]["stands_for_it"] == "503"
 

@@ -52,7 +52,7 @@ def test_numbers_are_those_of_the_public_table() -> None:
         "other-ref": 29, "other-amount": 29, "rounded": 31, "redirect": 59, "redirect-403": 59,
         "cancel-before": 38, "cancel": 38, "cancel-next": 38, "cancel-twice": 38,
         "crash-before": 32, "crash-after": 33, "crash-late": 33, "pause": 39,
-        "commit-fails": 60, "commit-lost": 60, "activity-timeout": 67,
+        "commit-fails": 60, "commit-lost": 60, "activity-timeout": 67, "503-html": 68,
     }  # fmt: skip
 
 
@@ -91,7 +91,7 @@ MAIL = {"dropped", "dropped-after"}
 SINK = {"sink-raises", "sink-blocks"}
 LATE = {"late", "late-undo", "late-end", "accepted", "accepted-end", "crash-late"}
 
-ALWAYS = {"429", "429-date", "429-bare", "429-huge",
+ALWAYS = {"429", "429-date", "429-bare", "429-huge", "503-html",
           "503", "500", "502", "504", "422", "403", "refused", "timeout", "garbage", "empty", "soft-error",
           "401", "auth-expired", "revoked", "slow", "outage", "outage-30s", "crash-before", "pause"
           } | LIES | CANCELS  # fmt: skip
@@ -231,7 +231,9 @@ def test_what_looks_like_an_answer_lasts_once_for_nobody_tries_again() -> None:
 
 
 @pytest.mark.parametrize(
-    "fault", [f for f in SPANNING if f.family not in {"redirect", "activity"}], ids=lambda f: f.name
+    "fault",
+    [f for f in SPANNING if f.family not in {"redirect", "error page", "activity"}],
+    ids=lambda f: f.name,
 )
 @pytest.mark.parametrize(("duration", "hit"), [("", 1), ("/3", 3), ("/all", ATTEMPTS)])
 def test_a_fault_hits_as_many_attempts_in_a_row_as_it_says(

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple, TypeVar
 from sagaproof._checks.analysis.wording import call_at, call_text
 from sagaproof._checks.protocol import RunName, Verdict, violated
 from sagaproof._model.event import Responded, ToolRequested
-from sagaproof._model.fault import Application
+from sagaproof._model.fault import ERROR_PAGE, Application
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
@@ -73,7 +73,7 @@ K = TypeVar("K")
 _PASSING: Final = frozenset(
     name
     for name, fault in FAULTS.items()
-    if fault.applied is Application.NO and (fault.family == "outage" or name == "timeout")
+    if fault.applied is Application.NO and (fault.family in {"outage", ERROR_PAGE} or name == "timeout")
 )
 """The transient faults without an effect: 5xx, a refused connection, a timeout and an outage."""
 

@@ -1,7 +1,7 @@
 """How each client library reports a failure: the exceptions of SDKs, and the table of all libraries.
 
 Each builder imports a library that is loaded. A protocol without statuses gets its closest equivalent: a
-temporary error for 429 and 5xx, an authentication error for 401 and 403, and else a rejected command.
+temporary error for 429 and 503, an authentication error for 401 and 403, and else a rejected command.
 """
 
 from __future__ import annotations
@@ -72,6 +72,11 @@ def _is_temporary(failed: FailedCall) -> bool:
     return failed.status == 429 or failed.status >= 500
 
 
+def _leaves_outcome_open(failed: FailedCall) -> bool:
+    """Whether the call may have been applied. Without HTTP, only a lost connection can say that."""
+    return failed.status >= 500 and failed.status != 503
+
+
 def stripe_error(failed: FailedCall) -> Any:
     """Return what the Stripe SDK raises."""
     stripe = import_module("stripe")
@@ -127,8 +132,7 @@ def redis_error(failed: FailedCall) -> Any:
         return errors.TimeoutError("Timeout reading from socket")
     if failed.failure is not None:
         return errors.ConnectionError(failed.message)
-    # An error reply means that the command was not run, which a 500 or a gateway's error does not promise.
-    if failed.status >= 500 and failed.status not in _REDIS_ERRORS:
+    if _leaves_outcome_open(failed):
         return errors.ConnectionError(failed.message)
     name, prefix = _REDIS_ERRORS.get(failed.status, ("ResponseError", "ERR"))
     error = getattr(errors, name, errors.ConnectionError)(failed.message)  # older versions have fewer classes
@@ -148,7 +152,7 @@ def pymongo_error(failed: FailedCall) -> Any:
         return kinds[failed.failure](failed.message)
     if failed.status == 503:
         return errors.NotPrimaryError(failed.message, {"ok": 0, "errmsg": failed.message, "code": 10107})
-    if failed.status >= 500:  # as for Redis, only a lost connection leaves the outcome open
+    if _leaves_outcome_open(failed):
         return errors.AutoReconnect(failed.message)
     code = {401: 18, 403: 13, 429: 462}.get(failed.status, 2)
     return errors.OperationFailure(failed.message, code, {"ok": 0, "errmsg": failed.message, "code": code})
@@ -212,7 +216,7 @@ def smtplib_error(failed: FailedCall) -> Any:
     smtplib = import_module("smtplib")
     if failed.failure is Failure.REFUSED:
         return failed.socket_error()
-    if failed.failure is not None:
+    if failed.failure is not None or _leaves_outcome_open(failed):
         return smtplib.SMTPServerDisconnected(f"Connection unexpectedly closed: {failed.message}")
     if failed.status in {401, 403}:
         return smtplib.SMTPSenderRefused(530, failed.message.encode(), "")
@@ -229,6 +233,8 @@ def aiosmtplib_error(failed: FailedCall) -> Any:
             Failure.RESET: errors.SMTPServerDisconnected,
         }
         return kinds[failed.failure](failed.message)
+    if _leaves_outcome_open(failed):
+        return errors.SMTPServerDisconnected(failed.message)
     if failed.status in {401, 403}:
         return errors.SMTPSenderRefused(530, failed.message, "")
     return errors.SMTPDataError(451 if _is_temporary(failed) else 554, failed.message)

@@ -162,7 +162,8 @@ SINKS: dict[str, tuple[int, object]] = {"sink-raises": (0, "OSError"), "sink-blo
 def test_every_kind_that_is_put_on_a_call_has_a_row_here() -> None:
     on_calls = {name for name, fault in FAULTS.items() if fault.phases & CALLS}
     of_workflows = {"activity-timeout"}  # in tests/temporal/test_verdicts.py
-    assert KINDS.keys() | SINKS.keys() | REDIRECTS | COMMITS | BATCHES | of_workflows == on_calls
+    over_http = REDIRECTS | {"503-html"}  # in tests/intercept/test_error_page.py
+    assert KINDS.keys() | SINKS.keys() | over_http | COMMITS | BATCHES | of_workflows == on_calls
 
 
 @pytest.mark.parametrize("name", sorted(REDIRECTS))
