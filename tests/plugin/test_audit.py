@@ -448,5 +448,5 @@ def test_the_scan_names_calls_that_it_did_not_understand(example):
             logger.add_record("kept")
     """
     ran = example({"notes": notes, "test_notes": test}).run("--saga-scan", "-q").came_to(0, passed=1)
-    ran.shows("gap: .*create_entry")
-    ran.prints_line("scanned)").does_not_say("add_record")
+    ran.shows("assumed .*create_entry")
+    ran.says("::test_keep: 2 writes").does_not_say("add_record")

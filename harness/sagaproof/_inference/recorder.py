@@ -150,7 +150,7 @@ def _faults_for(run: Run) -> Iterator[Injection]:
     yield from (Injection(commit.point, "commit-fails") for commit in _first_and_last(run.commits))
     yield from (Injection(call.point, OUTAGE, ATTEMPTS) for call in chosen)
     for call in chosen:
-        yield Injection(call.point, "timeout" if call.request.target.is_read else LOST, ATTEMPTS)
+        yield Injection(call.point, LOST if call.is_write else "timeout", ATTEMPTS)
 
 
 def _first_and_last(items: Sequence[T]) -> list[T]:

@@ -11,7 +11,7 @@ from typing import Final
 from sagaproof._inference.guesses import ServiceGuess, WriteGuess
 from sagaproof._inference.recording import Call, Recording, Run
 from sagaproof._inference.undos import NAMED_AS_UNDO, guess_missing_undo, guess_seen_undo, returned_values
-from sagaproof._inference.write_watcher import safe_route
+from sagaproof._inference.write_watcher import is_plain_read, safe_route
 from sagaproof._wire.messages import AWS
 from sagaproof._wire.normalize import leaves, plain
 from sagaproof._wire.verbs import is_message, is_repeatable
@@ -89,7 +89,7 @@ def _guess_from_faults(recording: Recording, services: dict[str, ServiceGuess]) 
 
 def _not_plain_reads(run: Run) -> Iterator[tuple[int, Call]]:
     """Yield the calls that need a declaration: writes, and reads that look like writes."""
-    return ((index, call) for index, call in enumerate(run.calls) if not call.request.target.is_read)
+    return ((index, call) for index, call in enumerate(run.calls) if not is_plain_read(call.request.target))
 
 
 def _route(call: Call, earlier: Sequence[Call]) -> str:

@@ -11,7 +11,7 @@ from typing import Any, Final
 from sagaproof._inference.guesses import unique_name
 from sagaproof._inference.reactions import Reactions
 from sagaproof._inference.recording import Call
-from sagaproof._inference.write_watcher import WriteWatcher, is_in_queued_task, safe_route
+from sagaproof._inference.write_watcher import WriteWatcher, is_in_queued_task, is_plain_read, safe_route
 from sagaproof._intercept.dispatcher import Decoded, Dispatcher
 from sagaproof._intercept.interceptors import Result
 from sagaproof._intercept.socket_addresses import is_loopback
@@ -25,8 +25,6 @@ from sagaproof._wire.suggestions import address_for
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.operation import Declared
 from sagaproof.errors import UsageError
-
-_NOT_CALLS: Final = frozenset({Effect.LOCAL, Effect.UNKNOWN})
 
 _JSON_MEGABYTES_MAX: Final = 20
 _JSON_VALUES_MAX: Final = 500_000
@@ -129,7 +127,7 @@ class UndeclaredServices(Dispatcher):
         self, target: Target, endpoint: str = "", *, is_own_app: bool = False, is_mock: bool = False
     ) -> bool:
         """Declare the target of a request that the saga makes, and then decide as usual."""
-        if target.scheme in _NOT_CALLS:
+        if target.scheme == Effect.LOCAL:
             return self._is_observing and self._reactions.has_failed_response
         if self._is_observing and target.scheme != SMTP and (target.host, target.port) != self._entry:
             with suppress(UsageError):  # it has no valid route, and is reported as undeclared
@@ -139,9 +137,9 @@ class UndeclaredServices(Dispatcher):
     def _declare(self, target: Target) -> None:
         address, path = _address_and_path(target)
         service = self._by_address.get(address)
-        if service is not None and (target.is_read or service.declares(target.method, path)):
+        if service is not None and (is_plain_read(target) or service.declares(target.method, path)):
             return
-        writes = [] if target.is_read else [write(safe_route(target.method, path))]
+        writes = [] if is_plain_read(target) else [write(safe_route(target.method, path))]
         gate = self._gate()
         if service is None:
             name = unique_name(address, gate.world.systems)
@@ -155,9 +153,10 @@ class UndeclaredServices(Dispatcher):
 
     def _decode(self, request: Request) -> Decoded | Request | Result:
         target = request.target
-        if target.scheme in _NOT_CALLS:
+        if target.scheme in {Effect.LOCAL, Effect.UNKNOWN}:
             # A mock of a parser or a check responds to a failure as it does to a success.
             self._reactions.note_passed(request.params, f"the mock of {target}")
+        if target.scheme == Effect.LOCAL:
             return request
         decoded = super()._decode(request)
         if isinstance(decoded, Decoded):

@@ -120,10 +120,20 @@ class SeenWrite(NamedTuple):
         return tuple((caller.code.co_filename, caller.line) for caller in callers)
 
 
+def is_guessed_write(target: Target) -> bool:
+    """Whether a call to a mock counts as a write only because nothing shows that it is none."""
+    return target.scheme == Effect.UNKNOWN
+
+
+def is_plain_read(target: Target) -> bool:
+    """Whether a call needs no declaration."""
+    return target.is_read and not is_guessed_write(target)
+
+
 def looks_like_read(target: Target) -> bool:
     """Whether a request probably changes nothing, like `POST /search`."""
     if target.method != "POST":
-        return target.is_read or (target.host == AWS and target.path.startswith(_AWS_WITHOUT_EFFECT))
+        return is_plain_read(target) or (target.host == AWS and target.path.startswith(_AWS_WITHOUT_EFFECT))
     if method := _METHOD_IN_PATH.search(target.path):
         return effect_of(method[1]) is Effect.READ or _READ_METHOD.search(method[1]) is not None
     return _READ_PATH.search(target.path) is not None
@@ -202,10 +212,8 @@ class WriteWatcher:
         is_mock: bool = False,  # noqa: ARG002
     ) -> bool:
         """Note a write, and leave the request to its client."""
-        request, is_unknown = self._request, target.scheme == Effect.UNKNOWN
-        if (looks_like_read(target) and not is_unknown) or (
-            request and request.address == (target.host, target.port)
-        ):
+        request = self._request
+        if looks_like_read(target) or (request and request.address == (target.host, target.port)):
             return False
         self.note(target)
         return False
@@ -218,9 +226,8 @@ class WriteWatcher:
         frames = self._with_waiting_frames(own)
         if any(frame.f_code.co_name in _FIXTURE_CALLS for frame in frames):
             return
-        if target.scheme != Effect.UNKNOWN:
-            self._note_write(target, frames)
-        elif any(map(self.is_application, frames)):
+        self._note_write(target, frames)
+        if is_guessed_write(target) and any(map(self.is_application, frames)):
             self.unknown_calls[f"{target.host} {target.path}"] = None
 
     def _note_write(self, target: Target, frames: list[FrameType]) -> None:

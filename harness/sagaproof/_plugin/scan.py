@@ -58,12 +58,12 @@ def watched_call(
 
 
 def unknown_lines(calls: Sequence[str], *, verbose: bool) -> Iterator[str]:
-    """Name the calls to mocks that may stand for a write, and that do not count as one."""
+    """Name the calls to mocks that count as writes only because nothing shows that they are none."""
     if not calls:
         return
     shown = calls if verbose else calls[:_MAX_LISTED]
     more = f", and {len(calls) - len(shown)} more with -v" if len(shown) < len(calls) else ""
-    yield f"gap: calls to mocks that were not understood and do not count as writes: {', '.join(shown)}{more}"
+    yield f"assumed to be writes: {', '.join(shown)}{more}"
 
 
 class Scan:
