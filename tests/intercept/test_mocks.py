@@ -5,6 +5,7 @@ import copy
 import logging
 import sys
 from contextlib import contextmanager
+from functools import partial
 from types import SimpleNamespace
 from unittest import mock
 
@@ -141,6 +142,25 @@ def test_a_forgotten_undo_is_found_behind_an_async_mock(fixed):
         client.ship.assert_awaited_once_with("hold_1")
 
     assert rejections(test, order_async) == (set() if fixed else FORGOTTEN)
+
+
+def order_by_name(depot, *, fixed):
+    def call(name, argument):
+        return getattr(depot, name)(argument)
+
+    order(SimpleNamespace(**{name: partial(call, name) for name in ("hold", "ship", "release")}), fixed=fixed)
+
+
+@forms
+@pytest.mark.parametrize("saga", [order, order_by_name])
+def test_an_observed_class_covers_mocks_on_its_instances(saga, fixed):
+    def test():
+        depot = Depot()
+        depot.hold, depot.release = mock.Mock(return_value=HOLD), mock.Mock()
+        with mock.patch.object(depot, "ship"):
+            saga(depot, fixed=fixed)
+
+    assert rejections(test, saga, observed(Depot, writes=WRITES)) == (set() if fixed else FORGOTTEN)
 
 
 # What a fault looks like --------------------------------------------------------------------------------

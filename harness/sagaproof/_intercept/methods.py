@@ -17,11 +17,11 @@ from sagaproof._intercept.forwarding import is_forwarding
 from sagaproof._intercept.function_calls import FunctionCall, calling_frame, is_awaitable
 from sagaproof._intercept.mocks.calls import observers
 from sagaproof._intercept.mocks.effects import is_accessor
-from sagaproof._intercept.mocks.origins import Origin, ancestry
+from sagaproof._intercept.mocks.origins import Origin, ancestry, known_origin
 from sagaproof._intercept.mocks.patches import real_behind
 from sagaproof._intercept.secret_arguments import with_secret_arguments
 from sagaproof._model.field_paths import read_path
-from sagaproof._sandbox.call_sites import caller_site, is_foreign
+from sagaproof._sandbox.call_sites import caller_site, frames_of, is_foreign, is_of_user
 from sagaproof._sandbox.patching import Around, hooked
 from sagaproof._wire.dialect import outcome_of
 from sagaproof._wire.messages import Request, Response, Returned, Target
@@ -117,7 +117,7 @@ class _Service:
         for name, (holder, attribute) in self._places.items():
             # The test may patch the method while the saga runs, so it is looked up now.
             find = getattr if is_mock(holder) else inspect.getattr_static
-            if find(holder, attribute, None) is called:
+            if find(holder, attribute, None) is called or _is_on_instance(called, holder, attribute):
                 return partial(self._call_mock, name, holder)
         for parent, steps in ancestry(called):
             has_its_spec = inspect.isclass(self._owner) and isinstance(parent, self._owner)
@@ -184,6 +184,19 @@ class _Service:
                 f"add write({quoted(name)}) to the writes of {self._system.name!r}, "
                 f"or reads=[{quoted(name)}] if the change does not matter",
             )
+
+
+def _is_on_instance(called: object, cls: object, attribute: str) -> bool:
+    """Whether a Mock replaces a method on an instance of a class."""
+    if not inspect.isclass(cls):
+        return False
+    origin = known_origin(called)
+    if inspect.isclass(origin.owner):
+        return cls in origin.owner.__mro__ and origin.steps[-1:] == (attribute,)
+    # The caller has it under another name, as after `getattr(client, action)`.
+    frames = filter(is_of_user, frames_of(calling_frame()))
+    instances = (value for frame in frames for value in frame.f_locals.values() if cls in type(value).__mro__)
+    return any(inspect.getattr_static(instance, attribute, None) is called for instance in instances)
 
 
 def _for_calls_on(holder: Any, attribute: str, handle: Callable[..., Any]) -> Around:

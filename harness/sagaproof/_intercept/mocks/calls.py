@@ -96,7 +96,9 @@ def _offer(origin: Origin, call: FunctionCall) -> Any:
     """Make a call through the handler if that wants it, and else directly."""
     __tracebackhide__ = True
     http = as_http(origin, call.args, call.kwargs, call.caller)
-    target = http.target if http else Target.mock(origin.service, origin.path, effect_of_call(origin))
+    target = (
+        http.target if http else Target.mock(origin.service, origin.path, effect_of_call(origin, call.caller))
+    )
     handler = handler_for(target, is_mock=True)
     if handler is None:
         return call.make()

@@ -2,28 +2,42 @@
 
 from __future__ import annotations
 
+import dis
 import inspect
+import logging
 import re
-import sys
+import time
 from collections.abc import Iterator
+from datetime import datetime, timedelta
 from functools import lru_cache
 from itertools import pairwise
-from types import CodeType, FunctionType, ModuleType
+from pathlib import PurePath
+from types import FrameType, FunctionType
 from typing import Any, Final
 
-from sagaproof._intercept.failures import is_client
-from sagaproof._intercept.mocks.origins import CALL, Origin, real_attribute
-from sagaproof._wire.messages import Effect
-from sagaproof._wire.normalize import is_mock
-from sagaproof._wire.verbs import effect_of, is_message, verb_of, words_of
-
-_TRANSPORTS: Final = frozenset(
-    """
-    aio_pika aiohttp aiokafka aiosmtplib celery confluent_kafka django.core.mail dramatiq ftplib grpc
-    http.client httplib2 kafka kombu paramiko pika pycurl rq smtplib urllib.request urllib3 xmlrpc.client
-    """.split()  # noqa: SIM905
+from sagaproof._intercept.mocks.origins import (
+    CALL,
+    Origin,
+    is_installed,
+    is_property,
+    origin_in_function,
+    real_attribute,
+    unwrapped,
 )
-"""Modules that talk to other systems, besides the clients whose failures are known."""
+from sagaproof._intercept.mocks.source_calls import SourceCall, call_at, calls_in
+from sagaproof._intercept.mocks.transports import (
+    HTTP_WRITES,
+    LOCAL_PACKAGES,
+    PATH,
+    has_no_transport,
+    hashable,
+    is_transport,
+    module_name,
+    package_of,
+    reaches_transport,
+)
+from sagaproof._wire.messages import Effect
+from sagaproof._wire.verbs import effect_of, is_message, verb_of, words_of
 
 _CLIENT_WORDS: Final = frozenset(
     """
@@ -32,12 +46,9 @@ _CLIENT_WORDS: Final = frozenset(
 )
 """An object that has one of these words in its name is taken for a client."""
 
-_FACTORY_WORDS: Final = frozenset(
-    {"api", "client", "connection", "instance", "resource", "service", "session"}
-)
-_LOCAL_WORDS: Final = frozenset(
-    {"factory", "log", "logger", "logging", "metrics", "span", "statsd", "tracer"}
-)
+_CONNECTION_WORDS: Final = frozenset({"api", "client", "connection", "session"})
+_FACTORY_WORDS: Final = _CONNECTION_WORDS | {"instance", "resource", "service"}
+_LOCAL_WORDS: Final = frozenset({"log", "logger", "logging", "metrics", "span", "statsd", "tracer"})
 _SETTINGS_WORDS: Final = frozenset(
     """
     argument callback credentials debuglevel handler header headers hook level listener option options proxy
@@ -46,27 +57,162 @@ _SETTINGS_WORDS: Final = frozenset(
 )
 """A method whose name ends with one of these configures a client, as `set_timeout` does."""
 
-_HTTP_WRITES: Final = frozenset({"delete", "patch", "post", "put"})
-_PATH: Final = re.compile(r"/\w|https?://")
 _CONNECTION_NAMES: Final = frozenset({"aclose", "close", "set_missing_host_key_policy"})
 _SENDING_NAMES: Final = frozenset({"call", "execute", "invoke", "request", "urlopen"})
-_FRAMEWORKS: Final = frozenset({"ddtrace", "django", "flask", "opentelemetry", "sentry_sdk", "sqlalchemy"})
-_LOCAL_PACKAGES: Final = sys.stdlib_module_names | _FRAMEWORKS
-"""The standard library, frameworks and monitoring, whose `save` and `capture` are no external writes."""
+_VALUE_TYPES: Final = (
+    str,
+    bytes,
+    dict,
+    list,
+    set,
+    datetime,
+    timedelta,
+    re.Match,
+    re.Pattern,
+    PurePath,
+    logging.Logger,
+)
+_VALUE_NAMES: Final = frozenset(name for kind in (*_VALUE_TYPES, time) for name in dir(kind))
+"""The methods of plain data, clocks and loggers."""
 
-_OBJECTS_MAX: Final = 400
-_DEPTH_MAX: Final = 5
+_VIEW: Final = re.compile(
+    r"(as|can|has|is|iter|should|to)_.*|dict|json|model_(copy|dump.*)|raise_for_status|result|text"
+)
+"""A method that asks about an object, or reads a response."""
+
+_NOUN: Final = re.compile(r"[A-Z]\w*|[a-z]+[^su]s")
+"""The name of a class or a collection, such as `Table` or `comments`."""
+
+_SCHEDULERS: Final = frozenset({"anyio", "asgiref", "asyncio", "functools", "starlette", "threading"})
+"""Packages that call the functions that they are given."""
+
+_HOLDERS: Final = frozenset({"_contextvars", "_thread", "builtins", "importlib", "types", "typing"})
+"""Like a lazy proxy, the objects of these modules may hold or return anything."""
+
+_FUNCTIONS_MAX: Final = 200
 
 
-def effect_of_call(origin: Origin) -> Effect:
-    """Return what a call of the mock with this origin would do in production."""
-    if is_accessor(origin) or inspect.isclass(origin.real) or is_monitoring(origin):
+def effect_of_call(origin: Origin, caller: FrameType | None = None) -> Effect:
+    """Return what a call of the mock with this origin would do in production.
+
+    An undeclared `WRITE` fails a test and a `READ` is numbered in its plans, so both need a known verb on a
+    known client. Whatever else may write is `UNKNOWN`.
+    """
+    if inspect.isclass(origin.real) or is_property(origin.real) or _name_of(origin).startswith("__"):
         return Effect.LOCAL
     effect = effect_of(origin.path)
-    if _is_remote(origin):
-        return effect
-    is_doubtful = effect is Effect.WRITE and _package_of(origin.nearest) not in _LOCAL_PACKAGES
-    return Effect.UNKNOWN if is_doubtful else Effect.LOCAL
+    if effect is not Effect.UNKNOWN and not is_accessor(origin) and _is_remote(origin):
+        # `create_client` may only build one, or create a customer.
+        is_builder = effect is Effect.WRITE and words_of(origin.path)[-1] in _CONNECTION_WORDS
+        return Effect.LOCAL if is_builder and not _may_write(origin, SourceCall()) else effect
+    call = (
+        SourceCall() if caller is None else call_at(caller.f_code.co_filename, caller.f_code, caller.f_lasti)
+    )
+    return Effect.UNKNOWN if _may_write(origin, call) else Effect.LOCAL
+
+
+def _name_of(origin: Origin) -> str:
+    return origin.steps[-1] if origin.steps else origin.service
+
+
+def _may_write(origin: Origin, call: SourceCall) -> bool:
+    evidence = _evidence(origin, call)
+    return evidence if isinstance(evidence, bool) else _body_may_write(*evidence)
+
+
+def _evidence(origin: Origin, call: SourceCall) -> bool | tuple[FunctionType, type | None]:
+    """Return whether a call may write, or the function whose body decides that, with its class."""
+    name, real, known = _name_of(origin), unwrapped(origin.real), unwrapped(origin.nearest)
+    is_fetch = effect_of(name) is Effect.READ or _VIEW.fullmatch(name) or _is_made_by_factory(origin)
+    if inspect.isclass(real) or call.text.upper() in {"GET", "HEAD"} or (is_fetch and not call.is_discarded):
+        return False
+    is_library = known is not None and is_installed(module_name(known))
+    owner = origin.owner if inspect.isclass(origin.owner) else type(origin.owner)
+    body = (real, owner) if isinstance(real, FunctionType) and not _is_stub(real) else None
+    if body and not is_library:
+        return body
+    if name in HTTP_WRITES and (PATH.match(call.text) or (real is None and name != "delete")):
+        return True
+    if is_library and _stays_local(known, name, is_exact=real is not None):
+        return real is None and (name == CALL or is_message(name))
+    if is_monitoring(origin) or not _looks_like_action(origin, call):
+        return False
+    # An SDK often names a read after what it returns.
+    return body if body and not (call.is_discarded or verb_of(name) or name in _SENDING_NAMES) else True
+
+
+def _is_made_by_factory(origin: Origin) -> bool:
+    return _name_of(origin).endswith("factory") or origin.steps[-2:] == ("factory", "create")
+
+
+def _looks_like_action(origin: Origin, call: SourceCall) -> bool:
+    """Judge a call whose code is not known by its name, and by what the caller does with the result."""
+    name = _name_of(origin)
+    if (
+        _configures(origin)
+        or _VIEW.fullmatch(name)
+        or (name in {"copy", "replace"} and not call.is_discarded)
+    ):
+        return False
+    if verb_of(name):
+        return effect_of(name) is Effect.WRITE
+    # In `messages().send(...).execute()`, the call with the verb stands for the request.
+    if name in _VALUE_NAMES or (
+        name in _SENDING_NAMES and not call.passed and not call.text and _is_on_result(origin.steps)
+    ):
+        return False
+    if call.is_discarded or name in _SENDING_NAMES:
+        return True
+    is_handle = call.then and not (call.then in _VALUE_NAMES | _SENDING_NAMES or _VIEW.fullmatch(call.then))
+    is_client = name in _FACTORY_WORDS or not _CONNECTION_WORDS.isdisjoint(words_of(name)[-1:])
+    return not (is_handle or is_client or call.is_getter or _NOUN.fullmatch(name))
+
+
+@lru_cache(maxsize=1024)
+def _body_may_write(start: FunctionType, owner: type | None) -> bool:
+    """Whether a function, or one that it calls, makes a call that may write."""
+    functions = [(start, owner)]
+    for function, cls in functions:
+        for origin, call in _callees(function, cls):
+            evidence = _evidence(origin, call)
+            if evidence is True or len(functions) > _FUNCTIONS_MAX:
+                return True
+            if evidence is not False and evidence not in functions:
+                functions.append(evidence)  # a queue
+    return False
+
+
+def _callees(function: FunctionType, cls: type | None) -> Iterator[tuple[Origin, SourceCall]]:
+    """Yield what a function calls, and the functions that it passes on, as to a thread."""
+    code = function.__code__
+    parameters = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount]
+    for call in calls_in(code):
+        if call.is_on_container and (len(call.steps) > 2 or call.steps[0] not in parameters):
+            continue
+        callee = origin_in_function(function, cls, call.steps)
+        yield callee, call
+        for steps in call.passed:
+            passed = origin_in_function(function, cls, steps)
+            if isinstance(passed.real, FunctionType) or (
+                len(steps) > 1 and package_of(callee.real) in _SCHEDULERS
+            ):
+                yield passed, SourceCall()
+
+
+def _is_stub(function: FunctionType) -> bool:
+    """Whether a function leaves its work to a subclass or a decorator."""
+    steps = dis.get_instructions(function)
+    is_empty = all(step.argval is None for step in steps if step.opname.startswith(("LOAD", "RETURN")))
+    return is_empty or "NotImplementedError" in function.__code__.co_names
+
+
+def _stays_local(known: object, name: str, *, is_exact: bool) -> bool:
+    """Whether a call of a library's object, or of something that was got from it, reaches no other system."""
+    package = package_of(known) or "builtins"
+    if not is_exact and (package in _HOLDERS or real_attribute(type(known), "__getattr__")):
+        return False
+    # Another package may be given its transport, or have it in compiled code.
+    return has_no_transport(known) and (package in LOCAL_PACKAGES or effect_of(name) is not Effect.WRITE)
 
 
 def is_monitoring(origin: Origin) -> bool:
@@ -77,14 +223,18 @@ def is_monitoring(origin: Origin) -> bool:
 def is_accessor(origin: Origin) -> bool:
     """Whether a call only gets, configures or closes a client, or is one like `response.json()`."""
     name = origin.steps[-1] if origin.steps else ""
-    if not name.isidentifier() or name.startswith("__") or _is_factory(name) or name in _CONNECTION_NAMES:
-        return True
-    if verb_of(name) in {"register", "unregister"} and origin.steps[-2:-1] in {("events",), ("hooks",)}:
-        return True
-    if verb_of(name) in {"add", "get", "register", "set"} and words_of(name)[-1] in _SETTINGS_WORDS:
+    if not name.isidentifier() or name.startswith("__") or _is_factory(name) or _configures(origin):
         return True
     is_local = effect_of(name) is not Effect.WRITE or name in {"copy", "model_copy"}
     return is_local and _is_on_result(origin.steps)
+
+
+def _configures(origin: Origin) -> bool:
+    name = _name_of(origin)
+    if verb_of(name) in {"register", "unregister"} and origin.steps[-2:-1] in {("events",), ("hooks",)}:
+        return True
+    is_setting = verb_of(name) in {"add", "get", "register", "set"} and words_of(name)[-1] in _SETTINGS_WORDS
+    return is_setting or name in _CONNECTION_NAMES
 
 
 def _is_factory(name: str) -> bool:
@@ -100,12 +250,14 @@ def _is_on_result(steps: tuple[str, ...]) -> bool:
 
 
 def _is_remote(origin: Origin) -> bool:
-    known = origin.nearest
-    if known is not None and _is_transport(_module_name(known)):
-        return True
-    if _package_of(known) in _LOCAL_PACKAGES:
+    """Whether a mock is known to stand for a client. A factory may make anything."""
+    known, names = origin.nearest, [origin.service, *origin.steps[:-1]]
+    if is_monitoring(origin) or any("factory" in words_of(name) for name in names):
         return False
-    names = [origin.service, *origin.steps[:-1]]
+    if known is not None and is_transport(module_name(known)):
+        return True
+    if package_of(known) in LOCAL_PACKAGES:
+        return False
     if inspect.isclass(origin.owner):
         names.append(origin.owner.__name__)
     if any(_CLIENT_WORDS.intersection(words_of(name)) for name in names):
@@ -113,101 +265,4 @@ def _is_remote(origin: Origin) -> bool:
     if known is None:
         return is_message(origin.path)
     owner: Any = origin.owner if inspect.isclass(origin.owner) else None
-    return _reaches_transport(_hashable(known), owner)
-
-
-def _hashable(known: object) -> object:
-    known = getattr(known, "__func__", known) if inspect.ismethod(known) else known
-    return known if isinstance(known, FunctionType | ModuleType | type) else type(known)
-
-
-def _module_name(value: object) -> str:
-    if isinstance(value, ModuleType):
-        return value.__name__
-    is_named = inspect.isclass(value) or inspect.isroutine(value)
-    return str(getattr(value if is_named else type(value), "__module__", ""))
-
-
-def _package_of(value: object) -> str:
-    return "" if value is None else _module_name(value).partition(".")[0]
-
-
-def _is_transport(module: str) -> bool:
-    parts = module.split(".")
-    if parts[0] == "urllib":  # most of it only parses
-        return parts[:2] == ["urllib", "request"]
-    return is_client(parts[0]) or any(".".join(parts[:end]) in _TRANSPORTS for end in (1, 2, 3))
-
-
-@lru_cache(maxsize=1024)
-def _reaches_transport(start: object, owner: type | None) -> bool:
-    """Whether the code of a function, or of what it refers to, uses a library that talks to other systems."""
-    if _sends_requests(start):
-        return True
-    level, seen = [(start, owner)], {id(start)}
-    for _ in range(_DEPTH_MAX):
-        following = []
-        for value, cls in level:
-            for used, used_in in _uses(value, cls):
-                if id(used) in seen or is_mock(used):
-                    continue
-                seen.add(id(used))
-                if _is_transport(_module_name(used)) or _sends_requests(used):
-                    return True
-                if _package_of(used) not in _LOCAL_PACKAGES:
-                    following.append((used, used_in))
-        level = following[:_OBJECTS_MAX]
-    return False
-
-
-def _sends_requests(value: object) -> bool:
-    """Whether a function has a call such as `api.post("/orders")`, on a client that it may be given."""
-    if not isinstance(value, FunctionType) or _HTTP_WRITES.isdisjoint(value.__code__.co_names):
-        return False
-    texts = (constant for constant in value.__code__.co_consts if isinstance(constant, str))
-    return any(_PATH.match(text) for text in texts)
-
-
-def _uses(value: object, cls: type | None) -> Iterator[tuple[object, type | None]]:
-    """Yield what an object refers to, each with the class of which it is a method."""
-    if isinstance(value, FunctionType):
-        yield from _uses_of_function(value, cls)
-    elif isinstance(value, ModuleType):
-        yield from ((member, None) for member in list(vars(value).values()) if _is_code(member))
-    elif inspect.isclass(value):
-        yield from ((base, None) for base in value.__bases__)
-        methods = (real_attribute(value, name) for name in vars(value))
-        yield from ((method, value) for method in methods if isinstance(method, FunctionType))
-    else:
-        yield type(value), None
-
-
-def _uses_of_function(function: FunctionType, cls: type | None) -> Iterator[tuple[object, type | None]]:
-    names = sorted(set(_names_in(function.__code__)))
-    if (wrapped := vars(function).get("__wrapped__")) is not None:
-        yield wrapped, cls
-    for name in names:
-        used = function.__globals__.get(name, sys.modules.get(name) if _is_transport(name) else None)
-        if isinstance(used, ModuleType) and not _is_transport(used.__name__):
-            # Only the members that the function names, since the rest of the module may do anything.
-            members = (vars(used).get(member) for member in names)
-            yield from ((member, None) for member in members if _is_code(member))
-        elif used is not None:
-            yield used, None
-    # A method usually gets its connection from the constructor.
-    for name in (*names, "__init__") if cls is not None else ():
-        member = inspect.getattr_static(cls, name, None)
-        member = getattr(member, "fget", None) if isinstance(member, property) else real_attribute(cls, name)
-        if isinstance(member, FunctionType):
-            yield member, cls
-
-
-def _is_code(value: object) -> bool:
-    return type(value) in {FunctionType, ModuleType} or issubclass(type(value), type)
-
-
-def _names_in(code: CodeType) -> Iterator[str]:
-    yield from code.co_names
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from _names_in(constant)
+    return reaches_transport(hashable(known), owner)

@@ -5,7 +5,8 @@ from __future__ import annotations
 import inspect
 import sys
 from collections.abc import Iterator, Sequence
-from types import FrameType, FunctionType, ModuleType
+from functools import partial
+from types import FrameType, FunctionType, MethodType, ModuleType
 from typing import Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
@@ -17,6 +18,7 @@ CALL: Final = "()"
 """The step from a mock to its return value."""
 
 _SEARCH_DEPTH: Final = 3
+_WRAPPERS_MAX: Final = 10
 _UNNAMED: Final = "mock"
 
 
@@ -63,10 +65,10 @@ _known: Final[WeakKeyDictionary[type, Origin]] = WeakKeyDictionary()
 
 def real_attribute(owner: object, name: str) -> object:
     """Return an attribute without running a property; None if it is missing or is itself a mock."""
-    found = None if owner is None else inspect.getattr_static(owner, name, None)
-    if isinstance(found, staticmethod | classmethod):
+    found: Any = None if owner is None else inspect.getattr_static(owner, name, None)
+    if issubclass(type(found), staticmethod | classmethod):
         found = found.__func__
-    return None if is_mock(found) or isinstance(found, property) else found
+    return None if is_mock(found) or issubclass(type(found), property) else found
 
 
 def remember(mock: object, origin: Origin) -> None:
@@ -77,6 +79,48 @@ def remember(mock: object, origin: Origin) -> None:
 def known_origin(mock: object) -> Origin:
     """Return what a Mock was patched in for; an empty origin if it was not."""
     return _known.get(type(mock), Origin(_UNNAMED))
+
+
+def original_of(value: object) -> object:
+    """Return a value, or for a Mock what it replaces."""
+    return known_origin(value).real if is_mock(value) else value
+
+
+def is_property(value: object) -> bool:
+    """Whether a member of a class is a property. Many libraries have a cached one of their own."""
+    return any(kind.__name__.lower().endswith("property") for kind in type(value).__mro__)
+
+
+def unwrapped(value: Any) -> object:
+    """Return the function behind decorators, a bound method or a partial. A property may hold anything."""
+    for _ in range(_WRAPPERS_MAX):
+        if type(value) in {MethodType, partial}:
+            value = value.func if type(value) is partial else value.__func__
+        elif callable(inner := real_attribute(value, "__wrapped__")):
+            value = inner
+        else:
+            break
+    return None if is_property(value) else value
+
+
+def origin_in_function(function: FunctionType, cls: type | None, steps: Sequence[str]) -> Origin:
+    """Return what an expression in the source of a function stands for, as far as its globals say."""
+    code, name = function.__code__, steps[0]
+    if name in {*code.co_varnames, *code.co_cellvars, *code.co_freevars}:
+        value: object = cls if name in {"self", "cls"} else None
+    else:
+        value = function.__globals__.get(name, function.__builtins__.get(name))
+    origin = Origin(name, (), _unless_lazy(original_of(value)))
+    for step in steps[1:]:
+        member = inspect.getattr_static(origin.real, step, None)
+        origin = origin.follow(step)
+        origin = origin._replace(real=_unless_lazy(original_of(member) if is_mock(member) else origin.real))
+    return origin
+
+
+def _unless_lazy(value: object) -> object:
+    """Return None for a lazy object. Even `isinstance` would make it build what it stands for."""
+    return None if any("__class__" in vars(kind) for kind in type(value).__mro__[:-1]) else value
 
 
 def origin_of_attribute(holder: object, attribute: str, real: object) -> Origin:
@@ -99,17 +143,18 @@ def origin_of_attribute(holder: object, attribute: str, real: object) -> Origin:
 
 def _origin_of_class(real: type) -> Origin:
     """An installed SDK is one service. Each class of the application is a service of its own."""
-    if _is_installed(real.__module__):
+    if is_installed(real.__module__):
         return Origin(_service_of(real.__module__), (real.__name__,), real)
     return Origin(identifier_for(real.__name__), (), real)
 
 
 def _service_of(module: str) -> str:
     parts = module.split(".")
-    return identifier_for(parts[0] if _is_installed(module) else parts[-1])
+    return identifier_for(parts[0] if is_installed(module) else parts[-1])
 
 
-def _is_installed(module: str) -> bool:
+def is_installed(module: str) -> bool:
+    """Whether a module is that of a library, and not of the project."""
     return is_foreign(getattr(sys.modules.get(module), "__file__", None) or "<built-in>")
 
 
