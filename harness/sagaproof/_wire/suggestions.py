@@ -17,6 +17,8 @@ from sagaproof._wire.url_credentials import path_tokens
 from sagaproof.errors import UsageError
 
 _VERSION: Final = re.compile(r"v\d+([a-z]+\d*|\.\d+)?|\d+\.\d+|\d{4}-\d\d(-\d\d)?|oauth2|s3|ec2")
+_VERSIONED: Final = re.compile(r"v\d\d?((alpha|beta)\d?)?|[A-Za-z][a-z]+([A-Z][a-z]+)*V\d|oauth2|s3|ec2")
+_NUMBERED: Final = re.compile(r"[a-z]{2,12}\d{1,2}|[a-z]?\d{1,2}[a-z]{1,8}")
 _DOMAIN: Final = re.compile(r"([a-z-]+\.)+(com|net|org|io|dev|example|test)")
 
 
@@ -63,8 +65,9 @@ def route_for(method: str, path: str, ids: Iterable[str] = ()) -> str:
         known.update(segment for segment in unquote(path).split("/") if token in segment)
     segments: list[str] = []
     for segment in path.split("/"):
-        looks_like_id = re.search(r"[\d@%{}]", segment) and not _VERSION.fullmatch(segment)
-        if segment and (looks_like_id or _DOMAIN.fullmatch(segment) or unquote(segment) in known):
+        if segment and (
+            _looks_like_id(segment, segments) or _DOMAIN.fullmatch(segment) or unquote(segment) in known
+        ):
             previous = segments[-1] if segments else ""
             name = f"{previous.removesuffix('s')}_id" if previous.isidentifier() else "id"
             while f"{{{name}}}" in segments:
@@ -73,6 +76,20 @@ def route_for(method: str, path: str, ids: Iterable[str] = ()) -> str:
         else:
             segments.append(segment)
     return f"{method} {'/'.join(segments) or '/'}"
+
+
+def _looks_like_id(segment: str, before: list[str]) -> bool:
+    if _VERSION.fullmatch(segment):
+        return False
+    # An id follows the name of its collection, so `/2fa` and `/api/ship2` have none.
+    is_first = all(other in {"", "api"} or _VERSION.fullmatch(other) for other in before)
+    words = re.split(r"[-_.:]", segment)
+    words = [
+        word
+        for word in words
+        if not _VERSIONED.fullmatch(word) and not (is_first and _NUMBERED.fullmatch(word))
+    ]
+    return any(re.search(r"[\d@%{}]", word) for word in words)
 
 
 def as_undo(request: Request, path: str, is_reference: Callable[[str], object]) -> Undo | None:
