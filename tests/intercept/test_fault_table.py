@@ -16,6 +16,7 @@ import botocore.awsrequest
 import botocore.client
 import botocore.exceptions
 import botocore.httpsession
+import httplib2
 import httpx
 import httpx2
 import pytest
@@ -77,6 +78,11 @@ def by_urllib(url):
         return response.status, response.headers, response.read()
 
 
+def by_httplib2(url):
+    response, content = httplib2.Http(timeout=TIMEOUT_S).request(url, "POST", BODY, HEADERS)
+    return response.status, response, content
+
+
 def by_aiohttp(url):
     async def post():
         timeout = aiohttp.ClientTimeout(sock_read=TIMEOUT_S)
@@ -128,6 +134,9 @@ CLIENTS = {
     ),
     "urllib": Client(
         by_urllib, urllib.error.URLError, TimeoutError, ConnectionResetError, http.client.IncompleteRead
+    ),
+    "httplib2": Client(
+        by_httplib2, ConnectionRefusedError, TimeoutError, ConnectionResetError, http.client.IncompleteRead
     ),
     "aiohttp": Client(
         by_aiohttp,

@@ -8,7 +8,8 @@ import sys
 from importlib import import_module
 from typing import Any
 
-from sagaproof._wire.messages import Request, Response
+from sagaproof._wire.http1 import received
+from sagaproof._wire.messages import Request, Response, header
 from sagaproof._wire.observed import NotMocked
 
 
@@ -39,4 +40,12 @@ def played(request: Request) -> Response | None:
     ]
     body = recorded["body"].get("string") or b""
     content = body.encode() if isinstance(body, str) else body
-    return Response.of_backend(recorded["status"]["code"], headers, content)
+    method, status = request.target.method, recorded["status"]
+    # The body is decoded, and a filter may have changed its length since it was recorded.
+    headers = [
+        (name, str(len(content)) if name.lower() == "content-length" and method != "HEAD" else value)
+        for name, value in headers
+        if name.lower() != "content-encoding"
+        and not (name.lower() == "transfer-encoding" and header(headers, "content-length"))
+    ]
+    return received(method, status["code"], status.get("message") or "", headers, content)

@@ -15,7 +15,9 @@ from typing import Any, Final, NoReturn, TypeAlias
 
 from sagaproof._intercept.cassettes import played
 from sagaproof._intercept.socket_addresses import is_loopback
+from sagaproof._intercept.tagging import tags_of
 from sagaproof._sandbox.greenlet_bridge import wait
+from sagaproof._wire.http1 import message_bytes, received
 from sagaproof._wire.messages import Failure, Request, Response, Target, Truncated
 from sagaproof._wire.observed import NotMocked
 
@@ -116,7 +118,14 @@ def send_over_socket(request: Request) -> Response | Failure:
                 target.method, request.url[len(target.origin) :], request.body or None, headers
             )
             response = connection.getresponse()
-            return Response.of_backend(response.status, response.getheaders(), response.read())
+            return received(
+                target.method,
+                response.status,
+                response.reason,
+                response.getheaders(),
+                response.read(),
+                version=response.version,
+            )
     except ConnectionRefusedError:
         return Failure.REFUSED
     except (OSError, http.client.HTTPException):
@@ -158,19 +167,30 @@ def body_bytes(body: Any) -> bytes:
     )
 
 
+def header_pairs(headers: Any) -> list[tuple[str, str]]:
+    """Read request headers as `http.client` accepts them, with text, bytes or numbers."""
+    return [(_text(name), _text(value)) for name, value in (headers or {}).items()]
+
+
+def _text(value: object) -> str:
+    return value.decode("latin-1") if isinstance(value, bytes) else str(value)
+
+
 def serialized(outcome: Response | Truncated) -> bytes:
     """Return the bytes that a server would have sent."""
+    if isinstance(outcome, Response) and isinstance(outcome.native, bytes):
+        tags = "".join(f"\r\n{name}: {value}" for name, value in tags_of(outcome).items())
+        return outcome.native.replace(b"\r\n", f"{tags}\r\n".encode(), 1)
     response = outcome.response if isinstance(outcome, Truncated) else outcome
     headers = [*response.headers, ("content-length", str(len(response.body))), ("connection", "close")]
-    head = [f"HTTP/1.1 {response.status} {response.reason}", *(f"{name}: {value}" for name, value in headers)]
     body = outcome.received if isinstance(outcome, Truncated) else response.body
-    return "\r\n".join([*head, "", ""]).encode("latin-1", "replace") + body
+    return message_bytes(f"HTTP/1.1 {response.status} {response.reason}", headers, body)
 
 
 def parsed_by_http_client(outcome: Response | Truncated, method: str) -> http.client.HTTPResponse:
     """Return the standard library's response object, on which urllib and urllib3 build theirs."""
-    received: Any = _Received(serialized(outcome))
-    response = http.client.HTTPResponse(received, method=method)
+    source: Any = _Received(serialized(outcome))
+    response = http.client.HTTPResponse(source, method=method)
     response.begin()
     return response
 

@@ -23,6 +23,8 @@ _INTERCEPTORS: Final = {
     "urllib.request": "urllib",
     "urllib3": "urllib3",
     "requests": "requests",
+    "requests_mock.mocker": "requests",
+    "httplib2": "httplib2",
     "aiohttp": "aiohttp",
     "botocore.client": "botocore",
     "botocore.session": "aws_recorders",

@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from typing import TypeVar
 
+from sagaproof._model.claim import CALL_HEADER
+from sagaproof._wire.messages import Response
+
 E = TypeVar("E", bound=BaseException)
+
+
+def tags_of(response: Response) -> dict[str, str]:
+    """Return the header to add to a backend's own response. Only an error has to be traced to its call."""
+    return {name: value for name, value in response.headers if name == CALL_HEADER and response.status >= 400}
 
 
 def tagged(error: E, call: int | None) -> E:

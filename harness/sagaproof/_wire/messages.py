@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum, StrEnum
 from http import HTTPStatus
 from typing import Any, Final, NamedTuple, TypeAlias
@@ -131,12 +131,17 @@ class Response:
     body: bytes = b""
     value: Any = None
     returned: Returned | None = None
+    native: Any = field(default=None, compare=False, repr=False)
+    """The response as its backend gave it, for the client: an object of its library, or the bytes sent."""
 
     @classmethod
-    def of_backend(cls, status: int, headers: Iterable[tuple[str, str]], body: bytes) -> Response:
+    def of_backend(
+        cls, status: int, headers: Iterable[tuple[str, str]], body: bytes, native: object = None
+    ) -> Response:
         """Build a response from a decoded body, dropping the headers that described its transfer."""
         dropped = _FRAMING | {"content-encoding"}
-        return cls(status, [(name, value) for name, value in headers if name.lower() not in dropped], body)
+        kept = [(name, value) for name, value in headers if name.lower() not in dropped]
+        return cls(status, kept, body, native=native)
 
     @property
     def reason(self) -> str:

@@ -98,7 +98,8 @@ class _Replay(ResponseHandler):
             if isinstance(outcome, Failure):
                 raise tagged(aiohttp.ClientOSError(errno.ECONNRESET, os.strerror(errno.ECONNRESET)), call)
             self.data_received(serialized(outcome))
-            if isinstance(outcome, Truncated):
+            self.force_close()  # whatever the headers say, this connection is not for the pool
+            if isinstance(outcome, Truncated) or outcome.native is not None:  # its length may not be given
                 self.connection_lost(None)
         return await super().read()
 

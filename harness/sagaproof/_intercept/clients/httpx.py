@@ -7,13 +7,14 @@ served through a respx router; respx does not support httpx2.
 from __future__ import annotations
 
 import asyncio
+import copy
 import importlib
 import os
 import ssl
 import sys
 import time
 from collections.abc import AsyncIterator, Callable, Generator, Iterator
-from contextlib import AsyncExitStack, ExitStack, contextmanager, suppress
+from contextlib import AsyncExitStack, ExitStack, aclosing, closing, contextmanager, suppress
 from functools import cache, partial
 from http.cookiejar import CookieJar
 from types import ModuleType
@@ -26,7 +27,7 @@ from respx.models import ResolvedRoute, SideEffectError
 
 from sagaproof._intercept.forwarding import Send, is_forwarding
 from sagaproof._intercept.interceptors import PATCHES, Handler, Result, handler_for, is_active, sharing_clock
-from sagaproof._intercept.tagging import tagged
+from sagaproof._intercept.tagging import tagged, tags_of
 from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._sandbox.patching import require
 from sagaproof._wire.messages import Failure, Request, Response, Target, Truncated
@@ -190,7 +191,9 @@ def _deliver(original: Callable[..., Any], transport: Any, native: Any) -> Any:
         if isinstance(transport, library.HTTPTransport):
             transport = stack.enter_context(library.HTTPTransport(verify=False))
         response = original(transport, native)
-        response.read()
+        if not response.is_closed:
+            with closing(response.stream):
+                response.stream = _stream_class(library)(list(response.stream), None)
         return response
 
 
@@ -200,12 +203,19 @@ async def _deliver_async(original: Callable[..., Any], transport: Any, native: A
         if isinstance(transport, library.AsyncHTTPTransport):
             transport = await stack.enter_async_context(library.AsyncHTTPTransport(verify=False))
         response = await original(transport, native)
-        await response.aread()
+        if not response.is_closed:
+            async with aclosing(response.stream):
+                response.stream = _stream_class(library)([chunk async for chunk in response.stream], None)
         return response
 
 
 def _received(native: Any) -> Response:
-    return Response.of_backend(native.status_code, native.headers.multi_items(), native.content)
+    """Describe a response, and leave it unread: its client decodes and times it."""
+    reader = native
+    if not native.is_closed:
+        reader = copy.copy(native)  # which drops the stream
+        reader.stream, reader.is_closed, reader.is_stream_consumed = native.stream, False, False
+    return Response.of_backend(native.status_code, native.headers.multi_items(), reader.read(), native)
 
 
 # Responses ----------------------------------------------------------------------------------------------
@@ -266,15 +276,18 @@ def _native_response(result: Result, native: Any) -> Any:
     if isinstance(outcome, Failure):
         name, message = _ERRORS[outcome]
         raise tagged(getattr(library, name)(message, request=native), call)
+    if isinstance(outcome, Response) and _is_readable(outcome.native, library):
+        outcome.native.headers.update(tags_of(outcome))
+        return outcome.native
     if isinstance(outcome, Truncated):
         response, received = outcome.response, outcome.received
         message = (
             "peer closed connection without sending complete message body "
             f"(received {len(received)} bytes, expected {len(response.body)})"
         )
-        stream = _stream_class(library)(received, tagged(library.RemoteProtocolError(message), call))
+        stream = _stream_class(library)([received], tagged(library.RemoteProtocolError(message), call))
     else:
-        response, stream = outcome, _stream_class(library)(outcome.body, None)
+        response, stream = outcome, _stream_class(library)([outcome.body], None)
     return library.Response(
         response.status,
         headers=[*response.headers, ("content-length", str(len(response.body)))],
@@ -284,15 +297,22 @@ def _native_response(result: Result, native: Any) -> Any:
     )
 
 
+def _is_readable(response: Any, library: Any) -> bool:
+    """Whether a backend's response can go to the client. A retry may get one whose stream is used up."""
+    return isinstance(response, library.Response) and (
+        not response.is_closed or hasattr(response, "_content")
+    )
+
+
 class _Body:
     """The bytes that arrive, and the error that follows them if the body is cut short."""
 
-    def __init__(self, data: bytes, error: Exception | None) -> None:
-        self._data = data
+    def __init__(self, chunks: list[bytes], error: Exception | None) -> None:
+        self._chunks = chunks
         self._error = error
 
     def __iter__(self) -> Iterator[bytes]:
-        yield self._data
+        yield from self._chunks
         if self._error is not None:
             raise self._error
 

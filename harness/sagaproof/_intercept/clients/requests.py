@@ -7,6 +7,7 @@ the backend that the request is forwarded to.
 
 from __future__ import annotations
 
+import io
 import sys
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -17,20 +18,26 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 import requests
+import urllib3
 from requests.adapters import HTTPAdapter
 
-from sagaproof._intercept.clients.urllib3 import BACKEND
+from sagaproof._intercept.clients.urllib3 import BACKEND, OUTCOMES
 from sagaproof._intercept.forwarding import send_over_socket
 from sagaproof._intercept.interceptors import PATCHES, handler_for, is_active
+from sagaproof._intercept.tagging import tags_of
 from sagaproof._sandbox.patching import require, unpatched
-from sagaproof._wire.messages import Failure, Request, Response, Target
+from sagaproof._wire.messages import Failure, Outcome, Request, Response, Target
 
 _OF_MOCK: Final = "sagaproof_of_mock"
+_RAW_FIELDS: Final = ("headers", "status", "version", "reason", "decode_content", "retries", "auto_close")
 _session: ContextVar[requests.Session | None] = ContextVar("sagaproof_session", default=None)
 
 
-def install(_library: ModuleType, _stack: ExitStack) -> None:
+def install(library: ModuleType, _stack: ExitStack) -> None:
     """Watch every session."""
+    if library is not requests:
+        # A Mocker calls the `send` that it saved at import, and may replace that of one session only.
+        PATCHES.wrap(library, "_original_send", _send)
     PATCHES.wrap(requests.Session, "prepare_request", _prepare)
     PATCHES.wrap(requests.Session, "send", _send)
 
@@ -68,11 +75,14 @@ def _send_by_adapter(
     # responses applies the retries of the adapter that it is given, so it gets one without any.
     mock = partial(original, HTTPAdapter() if is_real else adapter)
     token = BACKEND.set(partial(_forward, mock, request, args, options))
+    outcomes: list[Outcome] = []
+    outcomes_token = OUTCOMES.set(outcomes)
     try:
         if is_real:
-            return _real_send()(adapter, request, *args, **options)
-        response = _mounted_adapter(outgoing.url).send(outgoing, *args, **options)
-        response.url, response.request = request.url, request
+            response = _real_send()(adapter, request, *args, **options)
+        else:
+            response = _mounted_adapter(outgoing.url).send(outgoing, *args, **options)
+            response.url, response.request = request.url, request
     except requests.RequestException as error:
         # urllib3 takes any `OSError` for a broken connection, also one that the mock is meant to raise.
         wrapped = error.args[0] if error.args else None
@@ -82,6 +92,11 @@ def _send_by_adapter(
         raise
     finally:
         BACKEND.reset(token)
+        OUTCOMES.reset(outcomes_token)
+    if outcomes and isinstance(last := outcomes[-1], Response) and isinstance(last.native, _Mocked):
+        response.close()
+        response = last.native.unread()
+        response.headers.update(tags_of(last))
     return response
 
 
@@ -126,4 +141,40 @@ def _forward(
     except OSError as error:
         setattr(error, _OF_MOCK, True)
         raise
-    return Response.of_backend(response.status_code, response.raw.headers.items(), response.content)
+    mocked = _Mocked(response)
+    headers = getattr(response.raw, "headers", response.headers)
+    return Response.of_backend(response.status_code, headers.items(), mocked.content, mocked)
+
+
+class _Mocked:
+    """The response of a mock. Its body is read for the history, and the caller can still stream it."""
+
+    def __init__(self, response: Any) -> None:
+        self._response, self._raw = response, response.raw
+        self._sent: bytes | None = None
+        if self._raw is None or vars(response).get("_content") is not False:
+            self.content = response.content or b""
+            return
+        reader = requests.Response()
+        if isinstance(self._raw, urllib3.HTTPResponse) and "content-encoding" in self._raw.headers:
+            self._sent = self._raw.read(decode_content=False)
+        reader.raw = self.unread().raw
+        self.content = reader.content
+        self._sent = self._sent or self.content
+
+    def unread(self) -> Any:
+        """Return the response with its body at the start. A retry may get it once more."""
+        response, raw = self._response, self._raw
+        if self._sent is None:
+            return response
+        vars(response).update(_content=False, _content_consumed=False, raw=io.BytesIO(self._sent))
+        if isinstance(raw, urllib3.HTTPResponse):
+            kept = {name: getattr(raw, name) for name in _RAW_FIELDS}
+            response.raw = urllib3.HTTPResponse(
+                response.raw,
+                preload_content=False,
+                enforce_content_length=False,
+                original_response=vars(raw).get("_original_response"),  # the session's cookies come from it
+                **kept,
+            )
+        return response

@@ -17,6 +17,7 @@ from urllib3.exceptions import NewConnectionError, ProtocolError, ReadTimeoutErr
 from sagaproof._intercept.forwarding import (
     Send,
     body_bytes,
+    header_pairs,
     parsed_by_http_client,
     require_local,
     send_over_socket,
@@ -24,10 +25,13 @@ from sagaproof._intercept.forwarding import (
 from sagaproof._intercept.interceptors import PATCHES, handler_for, is_active
 from sagaproof._intercept.tagging import tagged
 from sagaproof._sandbox.patching import require
-from sagaproof._wire.messages import Failure, Request, Target
+from sagaproof._wire.messages import Failure, Outcome, Request, Target
 
 BACKEND: ContextVar[Send] = ContextVar("sagaproof_backend", default=send_over_socket)
 """Where the current request is forwarded to; set when a mock sits above urllib3."""
+
+OUTCOMES: ContextVar[list[Outcome]] = ContextVar("sagaproof_outcomes")
+"""Collects the outcome of each attempt for whoever has set `BACKEND`."""
 
 _IS_VERSION_1: Final = getattr(urllib3, "__version__", "").startswith("1.")
 
@@ -65,18 +69,19 @@ def _make_request(
         return original(pool, conn, method, url, **options)
     timeout = pool._get_timeout(options.get("timeout", urllib3.Timeout.DEFAULT_TIMEOUT))  # noqa: SLF001
     timeout.start_connect()
-    headers = [(_text(name), _text(value)) for name, value in (options.get("headers") or {}).items()]
+    headers = header_pairs(options.get("headers"))
     body = body_bytes(options.get("body"))
     request = Request(target, BACKEND.get(), parts.query, headers, body, timeout.read_timeout)
     is_default = pool.retries is urllib3.Retry.DEFAULT and _stems_from_default(options.get("retries"))
     outcome, call = handler.handle(request._replace(has_default_retries=is_default))
+    OUTCOMES.get([]).append(outcome)
     if isinstance(outcome, Failure):
         conn._has_connected_to_proxy = True  # noqa: SLF001  # or the error is blamed on a configured proxy
         raise tagged(_error(outcome, pool, conn, url), call)
     raw = parsed_by_http_client(outcome, method)
     if _IS_VERSION_1:  # its caller builds urllib3's response
         return raw
-    return urllib3.HTTPResponse(
+    response = urllib3.HTTPResponse(
         body=raw,
         headers=urllib3.HTTPHeaderDict(raw.msg.items()),
         status=raw.status,
@@ -91,6 +96,8 @@ def _make_request(
         request_method=method,
         request_url=url,
     )
+    response.version_string = "HTTP/1.1"  # that of the connection; no parameter before urllib3 2.2.2
+    return response
 
 
 def _stems_from_default(retries: Any) -> bool:
@@ -113,7 +120,3 @@ def _error(failure: Failure, pool: Any, conn: Any, url: str) -> Exception:
     if failure is Failure.TIMEOUT:
         return ReadTimeoutError(pool, url, "Read timed out.")
     return ProtocolError("Connection aborted.", OSError(errno.ECONNRESET, os.strerror(errno.ECONNRESET)))
-
-
-def _text(value: object) -> str:
-    return value.decode("latin-1") if isinstance(value, bytes) else str(value)
