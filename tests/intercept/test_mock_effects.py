@@ -124,12 +124,24 @@ def test_the_source_of_the_original_decides(real, is_mock):
     assert writes_of(action) == ([real.__name__] if real in WRITING else [])
 
 
-def test_a_helper_that_is_patched_too_is_judged_by_its_original():
-    def action():
-        with mock.patch.object(THIS, "slug"), mock.patch.object(THIS, "create_label"):
-            create_label("Emma")
+@pytest.mark.parametrize("make", [mock.Mock, lambda: lambda title: title], ids=["mock", "function"])
+def test_a_helper_that_is_patched_too_is_judged_by_its_original(make):
+    class Desk:
+        def lends(self):
+            lend("Emma")
 
-    assert writes_of(action) == []
+        def spells(self):
+            slug("Emma")
+
+    def action():
+        with (
+            mock.patch.multiple(THIS, lend=make(), slug=make()),
+            mock.patch.multiple(Desk, lends=mock.DEFAULT, spells=mock.DEFAULT),
+        ):
+            Desk().lends()
+            Desk().spells()
+
+    assert writes_of(action) == ["lends"]
 
 
 @pytest.mark.parametrize("target", ["time.sleep", "uuid.uuid4", "yaml.safe_dump", f"{__name__}.journal"])
@@ -152,6 +164,7 @@ def use_values(desk):
     started = desk.clock.now()
     response = desk.get("/loans")
     response.raise_for_status()
+    desk.execute("SELECT title FROM loans")
     if desk.is_open("monday"):
         desk.out.warning("since %s", started.isoformat())
     return desk.cursor(), response.json().items(), desk.readers().list(page=1).execute()

@@ -24,6 +24,7 @@ from sagaproof._intercept.mocks.origins import (
     real_attribute,
     unwrapped,
 )
+from sagaproof._intercept.mocks.patches import replacements
 from sagaproof._intercept.mocks.source_calls import SourceCall, call_at, calls_in
 from sagaproof._intercept.mocks.transports import (
     HTTP_WRITES,
@@ -80,6 +81,9 @@ _VIEW: Final = re.compile(
 )
 """A method that asks about an object, or reads a response."""
 
+_READING: Final = re.compile(r"(get|head)$|\s*select\s.*\sfrom\s", re.IGNORECASE | re.DOTALL)
+"""A first argument that makes a call a read: an HTTP method or a query."""
+
 _NOUN: Final = re.compile(r"[A-Z]\w*|[a-z]+[^su]s")
 """The name of a class or a collection, such as `Table` or `comments`."""
 
@@ -124,7 +128,7 @@ def _evidence(origin: Origin, call: SourceCall) -> bool | tuple[FunctionType, ty
     """Return whether a call may write, or the function whose body decides that, with its class."""
     name, real, known = _name_of(origin), unwrapped(origin.real), unwrapped(origin.nearest)
     is_fetch = effect_of(name) is Effect.READ or _VIEW.fullmatch(name) or _is_made_by_factory(origin)
-    if inspect.isclass(real) or call.text.upper() in {"GET", "HEAD"} or (is_fetch and not call.is_discarded):
+    if inspect.isclass(real) or _READING.match(call.text) or (is_fetch and not call.is_discarded):
         return False
     is_library = known is not None and is_installed(module_name(known))
     owner = origin.owner if inspect.isclass(origin.owner) else type(origin.owner)
@@ -190,7 +194,8 @@ def _callees(function: FunctionType, cls: type | None) -> Iterator[tuple[Origin,
         if call.is_on_container and (len(call.steps) > 2 or call.steps[0] not in parameters):
             continue
         callee = origin_in_function(function, cls, call.steps)
-        yield callee, call
+        # What a test has patched in says nothing about production.
+        yield next((known.origin for known in replacements if known.function is callee.real), callee), call
         for steps in call.passed:
             passed = origin_in_function(function, cls, steps)
             if isinstance(passed.real, FunctionType) or (
@@ -212,7 +217,8 @@ def _stays_local(known: object, name: str, *, is_exact: bool) -> bool:
     if not is_exact and (package in _HOLDERS or real_attribute(type(known), "__getattr__")):
         return False
     # Another package may be given its transport, or have it in compiled code.
-    return has_no_transport(known) and (package in LOCAL_PACKAGES or effect_of(name) is not Effect.WRITE)
+    is_sent = effect_of(name) is Effect.WRITE or name in _SENDING_NAMES
+    return (package in LOCAL_PACKAGES or not is_sent) and has_no_transport(known)
 
 
 def is_monitoring(origin: Origin) -> bool:

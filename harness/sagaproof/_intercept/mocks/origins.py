@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import builtins
 import inspect
 import sys
 from collections.abc import Iterator, Sequence
@@ -109,7 +110,7 @@ def origin_in_function(function: FunctionType, cls: type | None, steps: Sequence
     if name in {*code.co_varnames, *code.co_cellvars, *code.co_freevars}:
         value: object = cls if name in {"self", "cls"} else None
     else:
-        value = function.__globals__.get(name, function.__builtins__.get(name))
+        value = function.__globals__.get(name, vars(builtins).get(name))
     origin = Origin(name, (), _unless_lazy(original_of(value)))
     for step in steps[1:]:
         member = inspect.getattr_static(origin.real, step, None)
