@@ -83,6 +83,12 @@ def pytest_configure(config: pytest.Config) -> None:
         from sagaproof._audit.plugin import Audit
 
         config.pluginmanager.register(Audit(config), _AUDIT)
+        if config.getoption("saga_plan") is None:
+            from sagaproof._inference.failure_evidence import FailureEvidence
+
+            config.pluginmanager.register(FailureEvidence(config), "sagaproof-evidence")
+    if config.getoption("sagaproof_init_step", None) in {"record", "record-again"}:
+        _recall_evidence(config)
     if _has_options(config) or _is_xdist_controller(config):
         _session(config)
 
@@ -104,6 +110,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     is_ordinary = len(items) == 1 and not _needs_session(items[0]) and not _has_machines(items)
     audit = config.pluginmanager.get_plugin(_AUDIT)
     if audit is not None and is_ordinary and config.getoption("saga_plan") is not None:
+        _recall_evidence(config)
         audit.replay_in(items[0])  # the plan is one of the audit
     elif _has_options(config) or any(map(_needs_session, items)) or _has_machines(items):
         _session(config).select(items)
@@ -153,6 +160,12 @@ def world(request: pytest.FixtureRequest) -> Iterator[WorldHandle | None]:
     """
     with _session(request.config).world(request.node) as handle:
         yield handle
+
+
+def _recall_evidence(config: pytest.Config) -> None:
+    from sagaproof._inference.failure_evidence import recall_evidence
+
+    recall_evidence(config)
 
 
 def _has_options(config: pytest.Config) -> bool:

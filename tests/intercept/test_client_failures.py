@@ -12,6 +12,7 @@ import aiosmtplib
 import boto3
 import botocore.config
 import github
+import httplib2
 import httpx
 import httpx2
 import kubernetes.client
@@ -102,6 +103,11 @@ async def call_aiohttp(port, timeout):  # noqa: ASYNC109
         return await session.post(url(port))
 
 
+def call_httplib2(port, timeout):
+    with closing(httplib2.Http(timeout=timeout, proxy_info=None)) as client:
+        return client.request(url(port), "POST", b"")
+
+
 def redis_options(port, timeout):
     return {"host": "127.0.0.1", "port": port, "socket_timeout": timeout, "retry": None, "protocol": 2}
 
@@ -144,6 +150,7 @@ CLIENTS = {
     ),
     "urllib3": (urllib3, HTTP, lambda port, timeout: urllib3.request("POST", url(port), timeout=timeout)),
     "aiohttp": (aiohttp.ClientSession.post, HTTP, call_aiohttp),
+    "httplib2": (httplib2.Http.request, HTTP, call_httplib2),
     "stripe": (stripe.Customer.create, HTTP, call_stripe),
     "twilio": (twilio.rest.Client, HTTP, call_twilio),
     "botocore": (boto3.client, HTTP, call_botocore),
@@ -176,6 +183,7 @@ def outcome(failure):
 
 
 def status_of(holder):
+    holder = holder[0] if isinstance(holder, tuple) else holder
     names = ("status_code", "status", "http_status", "smtp_code")
     return next((getattr(holder, name) for name in names if hasattr(holder, name)), None)
 
@@ -253,7 +261,7 @@ def test_every_row_is_compared_with_its_library():
 
 
 @pytest.mark.parametrize("failure", ["timeout", 503])
-@pytest.mark.parametrize("name", [name for name in CLIENTS if name != "urllib3"])
+@pytest.mark.parametrize("name", [name for name in CLIENTS if name not in {"urllib3", "httplib2"}])
 def test_the_exception_is_linked_to_its_call(name, failure):
     with pytest.raises(Exception) as raised:  # noqa: PT011
         client_of(CLIENTS[name][0]).fail(outcome(failure), TARGET, 7).raise_for_status()

@@ -36,6 +36,8 @@ class ServiceGuess:
     reads: list[str] = field(default_factory=list)
     key: str | None = None
     canned: bool = False
+    errors: dict[str, list[str]] = field(default_factory=dict)
+    """What other tests have shown about the failures of its mocked functions."""
 
     def route_of(self, call: Call) -> str | None:
         """Return the declared write, undo or read that a call matches."""
@@ -60,4 +62,12 @@ class ServiceGuess:
     def declared(self, address: str, name: str) -> ObservedService:
         """Return the declaration."""
         writes = [write(route, **guess.options) for route, guess in self.writes.items()]
-        return observed(address, name=name, writes=writes, reads=self.reads, key=self.key, canned=self.canned)
+        return observed(
+            address,
+            name=name,
+            writes=writes,
+            reads=self.reads,
+            key=self.key,
+            canned=self.canned,
+            errors=self.errors or None,
+        )

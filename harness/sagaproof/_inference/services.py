@@ -12,6 +12,8 @@ from sagaproof._inference.guesses import ServiceGuess, WriteGuess
 from sagaproof._inference.recording import Call, Recording, Run
 from sagaproof._inference.undos import NAMED_AS_UNDO, guess_missing_undo, guess_seen_undo, returned_values
 from sagaproof._inference.write_watcher import is_plain_read, safe_route
+from sagaproof._intercept.failures.evidence import OF_SUITE
+from sagaproof._intercept.function_calls import evidence_for
 from sagaproof._wire.messages import AWS
 from sagaproof._wire.normalize import leaves, plain
 from sagaproof._wire.verbs import is_message, is_repeatable
@@ -49,7 +51,16 @@ def guess_services(recording: Recording) -> dict[str, ServiceGuess]:
         write = services[call.address].write_of(call) if call.is_write else None
         if write is not None and not write.comment:
             _guess_pivot(call, write, is_last=write is last)
+    _add_evidence(recording, services)
     return services
+
+
+def _add_evidence(recording: Recording, services: dict[str, ServiceGuess]) -> None:
+    """Declare how the mocked functions fail, so that a written test does not need the other tests."""
+    for run in (recording.fault_free, *recording.faulted) if OF_SUITE else ():
+        for call in run.calls:
+            if call.address in services:
+                services[call.address].errors |= evidence_for(call.request)
 
 
 def _allow_usual_repeats(calls: Sequence[Call], services: dict[str, ServiceGuess]) -> None:

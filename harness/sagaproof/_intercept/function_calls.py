@@ -6,12 +6,21 @@ import dis
 import inspect
 import sys
 from collections.abc import Callable, Mapping
+from dataclasses import replace
+from functools import partial
 from types import FrameType
 from typing import Any, Final, NamedTuple
 
 from sagaproof._intercept.failures import Client, client_of
+from sagaproof._intercept.failures.handlers import deciding_handler
+from sagaproof._intercept.failures.hooks import after_hooks
+from sagaproof._intercept.failures.streams import consume
+from sagaproof._intercept.failures.wrapper import Form
+from sagaproof._intercept.interceptors import RUN_STATE
+from sagaproof._intercept.mocks.http import HttpCall
+from sagaproof._intercept.mocks.origins import Origin
 from sagaproof._sandbox.greenlet_bridge import wait
-from sagaproof._wire.messages import Outcome, Request, Response, Returned, Target
+from sagaproof._wire.messages import Failure, Outcome, Request, Response, Returned, Target
 from sagaproof._wire.normalize import is_mock
 
 _PASSING_MODULES: Final = ("sagaproof._", "unittest.mock", "mock.mock")
@@ -38,7 +47,7 @@ class FunctionCall(NamedTuple):
     """`function` is about to be called from `caller`, in place of `real` if that is known.
 
     `signature_of` is the function whose parameters name the arguments. `describe` turns a result into a
-    response.
+    response. `origin` is that of a mock, and `http` the request that its call stands for.
     """
 
     function: Callable[..., Any]
@@ -49,6 +58,10 @@ class FunctionCall(NamedTuple):
     is_async: bool
     signature_of: object
     describe: Callable[[object], Response] = _as_value
+    origin: Origin | None = None
+    http: HttpCall | None = None
+    settings: Mapping[str, Any] = {}
+    """The hooks of its HTTP client."""
 
     def make(self) -> Any:
         """Make the call as if nothing had intercepted it."""
@@ -102,10 +115,43 @@ class FunctionCall(NamedTuple):
         __tracebackhide__ = True
         if isinstance(outcome, Response) and outcome.returned is not None:
             return outcome.returned.value
-        client = client_of(self.real, self.caller)
+        client = self.client
         if isinstance(outcome, Response) and outcome.status < 400:
             return client.succeed(outcome, target)
-        return adjust(client).fail(outcome, target, number, self.kwargs)
+        library = client.library
+        is_http = library is not None and library.response is not None
+        if library is not None and is_http:
+            options = self.kwargs if self.http is None else self.http.options
+            consume(library.name, options, has_connected=outcome is not Failure.REFUSED)
+        value = adjust(client).fail(outcome, target, number, self.kwargs, partial(self._note_doubt, number))
+        return after_hooks(client.name, value, self.settings, self.kwargs) if is_http else value
+
+    @property
+    def client(self) -> Client:
+        """The real client that is being replaced."""
+        client = client_of(self.real, self.caller, self.origin, self.function)
+        return replace(client, is_known=False) if self.http is not None and self.http.is_guess else client
+
+    def _note_doubt(self, number: int | None, form: Form) -> None:
+        """Note if the rest of the run depends on something that the form of a failure only guesses."""
+        if form.basis == "partial":
+            doubts()[number] = "the real function handles a failure in a way that its mock cannot show"
+        elif form.basis != "known" and form.error is not None:
+            place = deciding_handler(form.error, self.caller)
+            if place:
+                doubts()[number] = f"the handler at {place} depends on the class of an assumed exception"
+
+
+def evidence_for(request: Request) -> dict[str, list[str]]:
+    """Return what the suite has shown about the mocked function behind a request, as `errors=` takes it."""
+    call = getattr(request.send, "__self__", None)
+    wrapper = call.client.wrapper if isinstance(call, FunctionCall) else None
+    return {wrapper.name: list(wrapper.lines)} if wrapper is not None and wrapper.lines else {}
+
+
+def doubts() -> dict[int | None, str]:
+    """Return why the current run may differ from production, by the number of the call that failed."""
+    return RUN_STATE.setdefault(__name__, {})  # type: ignore[no-any-return]
 
 
 def is_awaitable(value: object) -> bool:

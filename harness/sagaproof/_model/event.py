@@ -92,6 +92,7 @@ class Responded(NamedTuple):
     """The caller received the result of an attempt. `ok` means that it saw a success.
 
     `status` is None if no status line reached the caller. `raised` is the text of a database driver's error.
+    `doubt` says why the rest of the run rests on a guess about the way in which a mock fails.
     """
 
     at: float
@@ -102,6 +103,7 @@ class Responded(NamedTuple):
     status: int | None
     body: Any
     raised: str = ""
+    doubt: str = ""
 
 
 class InvariantFailed(NamedTuple):

@@ -12,9 +12,11 @@ from sagaproof._drivers.journal import Journals
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.databases.session import Databases
 from sagaproof._intercept.dispatcher import Dispatcher
+from sagaproof._intercept.function_calls import doubts
+from sagaproof._intercept.mocks.http import declared_mocks
 from sagaproof._intercept.network_guard import Leak, LeakGuard
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Logged, ToolRequested
+from sagaproof._model.event import Logged, Responded, ToolRequested
 from sagaproof._model.notice import Notice, detail, note
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Plan
@@ -152,6 +154,8 @@ class Environment:
                 self._watchdog,
             ):
                 stack.enter_context(part)
+            declared_mocks[:] = [system.spec for system in self.dispatcher.observed if system.spec.is_mock]
+            stack.callback(declared_mocks.clear)
             self._stack = stack.pop_all()
         return self
 
@@ -303,6 +307,15 @@ class Environment:
             self._disproved |= system.disproved
             for text in system.assumptions:
                 self._notes.setdefault(text, Notice("note", system.name, text))
+        log, reasons = self.world.state.log, doubts()
+        for position, event in enumerate(log if reasons else ()):
+            if isinstance(event, Responded) and not event.ok and (doubt := reasons.get(event.call)):
+                log[position] = event._replace(doubt=doubt)
+                self.note(
+                    f"a failure of {event.point.operation} leads at most to a warning, because {doubt}. "
+                    "Pass errors= to observed()",
+                    "assumed failures",
+                )
 
     def stored(self) -> Hashable:
         """Describe the journal's leases and the files in `world.path`."""

@@ -12,8 +12,8 @@ from sagaproof._model.history import History
 from sagaproof._search.candidates import Candidates, cells_of
 from sagaproof._search.coverage import Coverage
 from sagaproof._search.facts import FactAccumulator
-from sagaproof._search.fingerprints import fingerprint_of, signature
-from sagaproof._search.judge import CheckError, Judge
+from sagaproof._search.fingerprints import Fingerprint, fingerprint_of, signature
+from sagaproof._search.judge import CheckError, Judge, doubted_failures
 from sagaproof._search.results import RunResult
 from sagaproof._search.retries import longer_plans
 from sagaproof._search.settings import Settings
@@ -35,6 +35,7 @@ class Statistics(NamedTuple):
     matched: frozenset[str]
     excluded: Mapping[tuple[str, str], str]
     errors: Sequence[CheckError]
+    has_doubts: bool
 
 
 class Evaluator:
@@ -98,7 +99,7 @@ class Evaluator:
             _is_inert(history),
             self.candidates.count(history) if is_last else len(extensions),
             extensions,
-            fingerprint_of(history) if self._settings.prunes and not is_last else None,
+            _fingerprint(history) if self._settings.prunes and not is_last else None,
             caveats,
             causes,
             self.candidates.choices(history),
@@ -122,6 +123,7 @@ class Evaluator:
             frozenset(self.candidates.matched),
             self.candidates.excluded,
             self.judge.errors,
+            self.judge.has_doubts,
         )
 
     def merge(self, batch: Statistics, baseline: History) -> None:
@@ -129,6 +131,7 @@ class Evaluator:
         self.facts.merge(batch.facts)
         self.coverage.merge(batch.coverage)
         self.candidates.merge(batch.matched, batch.excluded)
+        self.judge.has_doubts |= batch.has_doubts
         for error in batch.errors:
             self.judge.add_error(*error)
         for history in batch.histories:
@@ -136,9 +139,19 @@ class Evaluator:
         self.judge.campaign_checks.merge(batch.folds, batch.histories, batch.active)
 
 
+def _fingerprint(history: History) -> Fingerprint:
+    """A run that can only warn must not stand in for an equal one that can fail."""
+    fingerprint = fingerprint_of(history)
+    if doubted_failures(history):
+        return fingerprint._replace(
+            trace=(fingerprint.trace, "doubted"), full_trace=(fingerprint.full_trace, "doubted")
+        )
+    return fingerprint
+
+
 def _is_comparable(history: History) -> bool:
-    """Return whether a run is of one saga and one request, as the checks that compare runs assume."""
-    return not history.plan.has_choices and not history.is_interleaved
+    """Return whether a run is of one saga and one request, and beyond doubt, as comparing checks assume."""
+    return not history.plan.has_choices and not history.is_interleaved and not doubted_failures(history)
 
 
 def _is_inert(history: History) -> bool:
@@ -147,6 +160,7 @@ def _is_inert(history: History) -> bool:
     return (
         len(history.plan) == 1
         and not history.plan.has_choices
+        and not doubted_failures(history)
         and fault_free is not None
         and signature(history) == signature(fault_free, faulted_in=history)
     )

@@ -11,8 +11,9 @@ from sagaproof._checks.best_effort import BestEffort
 from sagaproof._checks.campaign_check import CampaignCheck, Check, Fold, JoinedFold
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.outcome import with_logged_failure
-from sagaproof._checks.fate.policy import Caveat, Policy
+from sagaproof._checks.fate.policy import Caveat, Policy, Suspicion
 from sagaproof._checks.protocol import Facts, RunCheck, RunName, State, Verdict, verdict_of
+from sagaproof._model.event import Responded
 from sagaproof._model.history import History, amended
 from sagaproof._model.interleaving import Saga, is_preempted, sagas_of
 from sagaproof._problems.cause import Cause
@@ -45,6 +46,11 @@ def policy_of(settings: Settings) -> Policy:
     return Policy(settings.profile.least, settings.delivery)
 
 
+def doubted_failures(history: History) -> list[Responded]:
+    """Return the failures of mocks after which a run may differ from production."""
+    return [response for response in history.of(Responded) if response.doubt]
+
+
 class Judge:
     """Produces verdicts without touching a campaign. Check errors go to `errors` and to `on_error`."""
 
@@ -63,6 +69,8 @@ class Judge:
         self._on_error = on_error
         self._interned: dict[frozenset[str], frozenset[str]] = {}
         self.errors: list[CheckError] = []
+        self.has_doubts = False
+        """Whether an assumed exception may have missed a handler, and the checks that it leads to."""
         self.campaign_checks = CampaignChecks(checks, self._campaign_check_raised)
         self.sometimes = SometimesTracker(sometimes, settings, self.add_error)
 
@@ -72,7 +80,15 @@ class Judge:
         return check
 
     def judge(self, history: History) -> Verdicts:
-        """Apply the run checks to a history."""
+        """Apply the run checks to a history. What rests on the guessed form of a failure is a warning."""
+        verdicts, doubted = self._judge_whole(history), doubted_failures(history)
+        self.has_doubts |= bool(doubted)
+        if not doubted or not verdicts.violations:
+            return verdicts
+        caveat = Suspicion("unknown-outcome", doubted[0].point.operation)
+        return Verdicts({}, verdicts.passed, (caveat,))
+
+    def _judge_whole(self, history: History) -> Verdicts:
         if not history.is_interleaved:
             return self._judge(history, self._checks, history)
         # Most checks assume one saga with one outcome, so they get the part of each saga separately.
@@ -171,7 +187,7 @@ class Judge:
     def applies(self, check: Check, facts: Facts) -> bool:
         """Return whether a check applies. One that raises does not."""
         try:
-            return check.applies(facts)
+            return check.applies(facts) and not self.has_doubts
         except Exception as error:  # noqa: BLE001  # as above
             self.check_raised(check, "in applies()", error)
             return False

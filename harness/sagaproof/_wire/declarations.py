@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import ast
 import inspect
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
 from ipaddress import ip_address
+from itertools import filterfalse
 from typing import Any, Final, NamedTuple, TypeAlias
 from urllib.parse import unquote, urlsplit
 
@@ -16,7 +18,7 @@ from sagaproof._wire.messages import AWS, MAIL, MAIL_SEND, MOCK
 from sagaproof._wire.verbs import words_of
 from sagaproof.errors import UsageError
 
-Errors: TypeAlias = Callable[[int], Exception] | Mapping[str, Callable[..., Exception]]
+Errors: TypeAlias = Callable[[int], Exception] | Mapping[str, Any]
 """The `errors=` of `observed`: a function of the status, or an exception for each kind of failure."""
 
 ACTIVITIES: Final = "activities"
@@ -25,6 +27,9 @@ ACTIVITIES: Final = "activities"
 ACTIVITY_KEY: Final = "activity-id"
 """Its default idempotency key, which is the same for all attempts of one scheduled activity."""
 
+EVIDENCE_LINE: Final = re.compile(
+    r"((?P<occasion>\d{3}|timeout|connection) )?(?P<verb>raises|returns|logs and returns) (?P<value>.+)"
+)
 _FAILURE_KINDS: Final = ("status", "timeout", "connection")
 _HTTP_ROUTE: Final = re.compile(r"([A-Z]+) +(/[^\s?#]*)")
 _CALL_ROUTE: Final = re.compile(r"[^\W\d][\w-]*(\.\w+)*")
@@ -312,8 +317,8 @@ def observed(
 
     `app` is an ASGI or WSGI application, or the name of a fixture that returns one, that serves the URL for
     every client. `errors` builds the exception that an object raises for a status such as 503, or maps
-    `"status"`, `"timeout"` and `"connection"` to exception classes. `name` is the name of the system in
-    plans and reports.
+    `"status"`, `"timeout"` and `"connection"` to exception classes, and the dotted names of mocked functions
+    to lines such as `["503 returns False"]`. `name` is the name of the system in plans and reports.
     """
     if (target is None) == (fixture is None):
         raise UsageError(
@@ -370,12 +375,31 @@ def _check_name(name: object) -> None:
         raise UsageError(f"name={name!r} is not valid", advice="Use letters, digits and underscores.")
 
 
+def is_evidence(line: object) -> bool:
+    """Whether a value says how a function fails, as `503 returns False` or `raises shop.Down` does."""
+    match = EVIDENCE_LINE.fullmatch(line) if isinstance(line, str) else None
+    if match is None or match["verb"] == "raises":
+        return match is not None
+    try:
+        ast.literal_eval(match["value"])
+    except (SyntaxError, ValueError, TypeError):
+        return False
+    return match["occasion"] is not None
+
+
 def _check_errors(errors: object, where: str) -> None:
     if errors is None:
         return
     by_kind = errors if isinstance(errors, Mapping) else {"status": errors}
     for kind, error in by_kind.items():
-        if kind not in _FAILURE_KINDS or not callable(error):
+        if "." in str(kind) and isinstance(error, list):
+            for line in filterfalse(is_evidence, error):
+                raise UsageError(
+                    f"{line!r} in errors= is not valid",
+                    where=where,
+                    advice='Write a line such as "503 returns False" or "timeout raises shop.errors.Down".',
+                )
+        elif kind not in _FAILURE_KINDS or not callable(error):
             raise UsageError(
                 f"errors={errors!r} is not valid",
                 where=where,

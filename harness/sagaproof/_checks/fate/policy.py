@@ -67,6 +67,24 @@ class Caveat(NamedTuple):
         return _TEXTS[self.kind].format(self.operation)
 
 
+class Suspicion(Caveat):
+    """A violation that is only a warning, because it rests on a guess about how a mock fails."""
+
+    __slots__ = ()
+
+    @property
+    def text(self) -> str:
+        """The warning as a sentence."""
+        return f"a failure of {self.operation} is mishandled if it has the assumed form"
+
+    def __eq__(self, other: object) -> bool:
+        """It does not replace another warning about its operation."""
+        return isinstance(other, Suspicion) and other.operation == self.operation
+
+    def __hash__(self) -> int:
+        return hash(self.operation)
+
+
 class Policy(NamedTuple):
     """The terms of a test: the `least` visibility of its level, and the guarantees of `delivery=`."""
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._intercept.failures.libraries import Library
 
-STATUSES: Final = frozenset({"status", "status_code", "http_status", "http_code", "response_code"})
+_STATUSES: Final = frozenset({"status", "status_code", "http_status", "http_code", "response_code"})
 _RESPONSES: Final = frozenset({"response", "resp", "http_response", "raw_response"})
 _MESSAGES: Final = frozenset({"message", "msg", "text", "reason", "detail", "description", "error_message"})
 _MAPPINGS: Final = frozenset({"body", "data", "details", "json", "payload", "error_response"})
@@ -43,7 +43,7 @@ def _by_signature(kind: type[Exception], failed: FailedCall, transport: Library 
             if not args and not kwargs:
                 args.append(failed.message)
             continue
-        is_known = name in _MESSAGES or (failed.failure is None and name in STATUSES | _RESPONSES)
+        is_known = name in _MESSAGES or (failed.failure is None and name in _STATUSES | _RESPONSES)
         if parameter.default is not parameter.empty and not is_known:
             continue
         value = _value(name, failed, transport)
@@ -55,7 +55,7 @@ def _by_signature(kind: type[Exception], failed: FailedCall, transport: Library 
 
 
 def _value(name: str, failed: FailedCall, transport: Library | None) -> Any:
-    if name in STATUSES or name == "code":
+    if name in _STATUSES or name == "code":
         return failed.status
     if name in _RESPONSES:
         return _response(failed, transport)

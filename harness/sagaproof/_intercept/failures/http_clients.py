@@ -118,6 +118,21 @@ def urllib_error(failed: FailedCall) -> Any:
     return errors.URLError(error) if failed.failure is Failure.REFUSED else error
 
 
+def httplib2_response(response: Response, _target: Target) -> Any:
+    """Return what `Http.request` does: the status with the headers, and the body."""
+    head = import_module("httplib2").Response({**dict(response.headers), "status": str(response.status)})
+    head.reason = response.reason
+    return head, response.body
+
+
+def httplib2_error(failed: FailedCall) -> Any:
+    """Return the socket's error, which httplib2 lets through. For a status, only a wrapper raises."""
+    if failed.failure is None:
+        kind = import_module("httplib2").HttpLib2ErrorWithResponse
+        return kind(failed.message, *httplib2_response(failed.response, failed.target))
+    return urllib_error(failed) if isinstance(failed.outcome, Truncated) else failed.socket_error()
+
+
 class _AiohttpResponse:
     """The public interface of `aiohttp.ClientResponse`, which cannot be built without a connection."""
 
@@ -134,7 +149,7 @@ class _AiohttpResponse:
         self.content_type = self.headers.get("content-type", "application/octet-stream").partition(";")[0]
         self.history = ()
         no_headers = multidict.CIMultiDictProxy(multidict.CIMultiDict())
-        self.request_info = sys.modules["aiohttp"].RequestInfo(self.url, self.method, no_headers, self.url)
+        self.request_info = import_module("aiohttp").RequestInfo(self.url, self.method, no_headers, self.url)
 
     async def __aenter__(self) -> Self:
         return self

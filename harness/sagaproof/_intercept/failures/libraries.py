@@ -16,6 +16,8 @@ from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._intercept.failures.http_clients import (
     aiohttp_error,
     aiohttp_response,
+    httplib2_error,
+    httplib2_response,
     httpx_error,
     httpx_response,
     requests_error,
@@ -276,6 +278,7 @@ LIBRARIES: Final = (
     _http("aiohttp", aiohttp_error, aiohttp_response),
     Library("urllib", ("urllib.request",), urllib_error, urllib_response),
     _http("urllib3", urllib3_error, urllib3_response),
+    _http("httplib2", httplib2_error, httplib2_response),
     Library("pymongo", ("pymongo",), pymongo_error),
     Library("redis", ("redis",), redis_error),
     Library("smtplib", ("smtplib", "django.core.mail"), smtplib_error),

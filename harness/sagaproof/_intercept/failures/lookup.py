@@ -7,18 +7,42 @@ from functools import lru_cache, partial
 from types import BuiltinFunctionType, FrameType, FunctionType, MethodType, ModuleType
 from typing import Any
 
-from sagaproof._intercept.failures.assumed import Assumption
 from sagaproof._intercept.failures.client import Client
+from sagaproof._intercept.failures.evidence import OF_SUITE
 from sagaproof._intercept.failures.libraries import library_of
-from sagaproof._intercept.failures.source import Handled, handled_around
+from sagaproof._intercept.failures.wrapper import Wrapper
+from sagaproof._intercept.mocks.origins import Origin
 
 _Subject = type | ModuleType | FunctionType | BuiltinFunctionType | None
 
 
-def client_of(real: object, caller: FrameType | None = None) -> Client:
-    """Return the client of `real`, which is None if it is unknown. `caller` is the frame that calls it."""
+def client_of(
+    real: object, caller: FrameType | None = None, origin: Origin | None = None, fake: object = None
+) -> Client:
+    """Return the client of `real`, which is None if it is unknown.
+
+    `caller` is the frame that calls the mock with this `origin`, or the test's own function `fake`.
+    """
     subject = _subject(real)
-    return _known(subject) or _unknown(subject, handled_around(caller))
+    if (known := _known(subject)) is not None:
+        return known
+    modules, function = _modules(subject), _function(real if origin is None else origin.real)
+    if function is not None:
+        name = f"{function.__module__}.{function.__qualname__}"
+    else:
+        # Only the code that uses it says which of the many mocks with this name it is.
+        user = "" if caller is None else caller.f_globals.get("__name__")
+        name = "" if origin is None else f"{modules[0] if modules else user}.{origin.service}.{origin.path}"
+    holder = subject if origin is None else _subject(origin.owner)
+    owner = holder if isinstance(holder, type) else None
+    wrapper = Wrapper(name, modules, function, owner, _function(fake), tuple(OF_SUITE.get(name, ())))
+    return Client(subject.__name__ if subject is not None and modules else "the client", wrapper=wrapper)
+
+
+def _function(value: Any) -> FunctionType | None:
+    if type(value) in {partial, MethodType}:
+        return _function(value.func if type(value) is partial else value.__func__)
+    return value if type(value) is FunctionType else None
 
 
 def _subject(real: Any) -> _Subject:
@@ -60,11 +84,4 @@ def _known(subject: _Subject) -> Client | None:
     inherited: set[str] = set()
     for base in subject.__mro__ if isinstance(subject, type) else ():
         (own if library_of(base.__module__) is None else inherited).update(vars(base))
-    return Client(library.name, library.error, library, frozenset(own - inherited))
-
-
-@lru_cache(maxsize=1024)
-def _unknown(subject: _Subject, handled: Handled) -> Client:
-    modules = _modules(subject)
-    name = subject.__name__ if subject is not None and modules else "the client"
-    return Client(name, Assumption(modules, handled).error)
+    return Client(library.name, library.error, library, frozenset(own - inherited), is_known=True)

@@ -13,10 +13,13 @@ from sagaproof._intercept.forwarding import is_forwarding
 from sagaproof._intercept.function_calls import FunctionCall, calling_frame
 from sagaproof._intercept.interceptors import PATCHES, Handler, handler_for, is_active
 from sagaproof._intercept.mocks import patches
+from sagaproof._intercept.mocks.client_settings import settings_of
 from sagaproof._intercept.mocks.effects import effect_of_call
 from sagaproof._intercept.mocks.http import as_http, response_of
 from sagaproof._intercept.mocks.origins import Origin, origin_of
+from sagaproof._intercept.mocks.transports import package_of
 from sagaproof._intercept.secret_arguments import with_secret_arguments
+from sagaproof._sandbox.greenlet_bridge import bridged
 from sagaproof._sandbox.patching import hooked, require
 from sagaproof._wire.messages import MOCK, Effect, Request, Target
 
@@ -77,7 +80,7 @@ def _call_mock(original: Callable[..., Any], mock: Any, /, *args: Any, **kwargs:
     for observer in observers:
         if (handle := observer.handler_of(mock)) is not None:
             return handle(call)
-    return _offer(origin, call)
+    return _offer(origin, call, mock)
 
 
 def _call_function(function: FunctionType, original: FunctionType, /, *args: Any, **kwargs: Any) -> Any:
@@ -92,16 +95,19 @@ def _call_function(function: FunctionType, original: FunctionType, /, *args: Any
     return _offer(origin, FunctionCall(original, args, kwargs, caller, origin.nearest, is_async, original))
 
 
-def _offer(origin: Origin, call: FunctionCall) -> Any:
+def _offer(origin: Origin, call: FunctionCall, mock: object = None) -> Any:
     """Make a call through the handler if that wants it, and else directly."""
     __tracebackhide__ = True
-    http = as_http(origin, call.args, call.kwargs, call.caller)
+    http = as_http(origin, call.args, call.kwargs, call.caller, mock)
     target = (
         http.target if http else Target.mock(origin.service, origin.path, effect_of_call(origin, call.caller))
     )
     handler = handler_for(target, is_mock=True)
     if handler is None:
         return call.make()
+    call = call._replace(origin=origin, http=http)
+    if http is not None or package_of(origin.nearest) == "aiohttp":
+        call = call._replace(settings=settings_of(mock, origin.owner, call.args, call.caller))
     if http is None:
         request = Request(target, call.send, params=call.named_arguments(), owner=origin.owner)
         request = with_secret_arguments(request, call)
@@ -116,4 +122,6 @@ def _offer(origin: Origin, call: FunctionCall) -> Any:
 
 async def _handle_async(handler: Handler, request: Request, call: FunctionCall) -> Any:
     outcome, number = await handler.handle_async(request)
-    return call.result(outcome, request.target, number, partial(handler.failing, request.target))
+    result = partial(call.result, outcome, request.target, number, partial(handler.failing, request.target))
+    # Hooks and streams may have to be awaited.
+    return await bridged(result) if call.http or call.settings else result()

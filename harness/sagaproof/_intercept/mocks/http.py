@@ -2,46 +2,72 @@
 
 from __future__ import annotations
 
+import dis
 import inspect
 import json
 import sys
 from collections.abc import Mapping
-from types import FrameType
+from importlib.util import find_spec
+from itertools import islice
+from types import FrameType, ModuleType
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote, urlencode, urlsplit
 from urllib.request import Request as UrllibRequest
 
+from sagaproof._intercept.failures.source import imports_of
+from sagaproof._intercept.failures.streams import with_contents
 from sagaproof._intercept.mocks.effects import is_monitoring
-from sagaproof._intercept.mocks.origins import Origin
-from sagaproof._wire.messages import Headers, Response, Returned, Target
+from sagaproof._intercept.mocks.origins import Origin, unwrapped
+from sagaproof._intercept.mocks.transports import is_transport, module_name, package_of
+from sagaproof._wire.declarations import ObservedService
+from sagaproof._wire.messages import MOCK, Headers, Response, Returned, Target
 from sagaproof._wire.normalize import is_mock, plain
 
 _METHODS: Final = frozenset({"get", "head", "options", "post", "put", "patch", "delete"})
 _LIBRARIES: Final = ("requests", "httpx", "httpx2")
+_OF_RESPONSE: Final = frozenset({"raise_for_status", "status_code"})
 _NO_HOST: Final = "unknown.invalid"
 """The host of a request whose URL is relative to the base URL of a client that the mock replaces."""
+
+declared_mocks: Final[list[ObservedService]] = []
+"""The observed mocks of the active world. A method that one declares by its name stays a method."""
 
 
 class HttpCall(NamedTuple):
     """The parts of a request, and the real function or library that would have sent it.
 
-    A wrapper is a function of the application or of an SDK. It may return the decoded body.
+    A wrapper is a function of the application or of an SDK. It may return the decoded body. The library
+    `is_guess` if the caller imports none.
     """
 
     target: Target
     query: str
     headers: Headers
-    body: bytes
     timeout_s: float | None
     real: object
+    options: Mapping[str, Any]
     is_wrapper: bool = False
+    is_guess: bool = False
+
+    @property
+    def body(self) -> bytes:
+        """The body, with what its streams hold now."""
+        given = (self.options.get(name) for name in ("data", "content"))
+        body = self.options.get("json")
+        if body is None:
+            body = with_contents(next((value for value in given if value is not None), ""))
+        body = plain(body)
+        if (files := self.options.get("files")) is not None:
+            files = plain(with_contents(files, rewinds=package_of(self.real).startswith("httpx")))
+            body = {**(body if isinstance(body, dict) else {"data": body}), "files": files}
+        return (body if isinstance(body, str) else json.dumps(body)).encode(errors="replace")
 
 
 def as_http(
-    origin: Origin, args: tuple[Any, ...], kwargs: Mapping[str, Any], caller: FrameType | None
+    origin: Origin, args: tuple[Any, ...], kwargs: Mapping[str, Any], caller: FrameType | None, mock: object
 ) -> HttpCall | None:
     """Return the request that a call stands for, or None if it is not one of an HTTP client."""
-    return _of_library(origin, args, kwargs, caller) or _of_wrapper(origin, args, kwargs)
+    return _of_library(origin, args, kwargs, caller, mock) or _of_wrapper(origin, args, kwargs)
 
 
 def _of_wrapper(origin: Origin, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> HttpCall | None:
@@ -58,7 +84,7 @@ def _of_wrapper(origin: Origin, args: tuple[Any, ...], kwargs: Mapping[str, Any]
 
 
 def _of_library(
-    origin: Origin, args: tuple[Any, ...], kwargs: Mapping[str, Any], caller: FrameType | None
+    origin: Origin, args: tuple[Any, ...], kwargs: Mapping[str, Any], caller: FrameType | None, mock: object
 ) -> HttpCall | None:
     name = origin.steps[-1] if origin.steps else ""
     if name not in _METHODS and name not in {"request", "send", "urlopen"}:
@@ -81,26 +107,62 @@ def _of_library(
     url = given.pop(0) if given else kwargs.get("url")
     if not isinstance(method, str) or url is None:
         return None
-    if not is_library:
-        # An unnamed Mock is an HTTP client if it is given a URL by code that has imported one.
-        real = None if real is not None else _imported_library(caller)
-        if real is None or not str(plain(url)).startswith(("http://", "https://")):
-            return None
     if given and method.lower() != "get":  # requests takes the data as its second argument
         kwargs = {"data": given[0], **kwargs}
-    return _call(method, url, kwargs, real)
+    if is_library or (package_of(real) == "aiohttp" and not _is_declared_method(origin)):
+        return _call(method, url, kwargs, real)
+    return caller and _of_any_mock(origin, method, str(plain(url)), kwargs, caller, mock)
+
+
+def _is_declared_method(origin: Origin) -> bool:
+    specs = (spec for spec in declared_mocks if spec.target == f"{MOCK}{origin.service}")
+    paths = {route.path for spec in specs for route in spec.routes}
+    is_read_beside = origin.steps[-1] == "get" and f"{origin.path.removesuffix('get')}post" in paths
+    return origin.path in paths or is_read_beside
+
+
+def _of_any_mock(  # noqa: PLR0917
+    origin: Origin, method: str, url: str, kwargs: Mapping[str, Any], caller: FrameType, mock: object
+) -> HttpCall | None:
+    """A Mock that replaces nothing known is an HTTP client if it gets a URL and returns a response."""
+    is_known = unwrapped(origin.real) is not None or is_transport(module_name(origin.nearest))
+    if is_known or not url.startswith(("/", "http://", "https://")) or _is_declared_method(origin):
+        return None
+    is_async = bool(caller.f_code.co_flags & inspect.CO_COROUTINE)
+    names = ["httpx", "httpx2", "aiohttp", "requests"] if is_async else list(_LIBRARIES)
+    packages = {name.partition(".")[0] for name in imports_of(str(caller.f_globals.get("__name__")))}
+    imported = [name for name in names if name in packages and name in sys.modules]
+    returned = vars(mock).get("_mock_return_value") if is_mock(mock) else None
+    has_response = not _OF_RESPONSE.isdisjoint(caller.f_code.co_names) or (
+        is_mock(returned) and "status_code" in vars(returned)
+    )
+    if url.startswith("/"):
+        if not has_response:
+            return None  # it may be the path of a file, or one that a wrapper takes
+        url = f"https://{origin.service.replace('_', '-')}.invalid{url}"
+    elif not imported and not has_response and (method.lower() == "get" or type(returned) in {dict, list}):
+        return None  # it may be a cache, or a wrapper that decodes the response
+    if is_async and (_is_entered(caller) or (is_mock(returned) and "status" in vars(returned))):
+        names = ["aiohttp"]
+    available = (name for name in (*imported, *names) if name in sys.modules or find_spec(name))
+    library = next((name for name in available if name in names), None)
+    if library is None:
+        return None
+    # A name is enough to look its errors up, and importing a library here could change the test.
+    real = sys.modules.get(library) or ModuleType(library)
+    return _call(method, url, kwargs, real)._replace(is_guess=library not in imported)
+
+
+def _is_entered(caller: FrameType) -> bool:
+    """Whether the result of a call is the subject of `async with`, which only aiohttp allows."""
+    following = (step for step in dis.get_instructions(caller.f_code) if step.offset > caller.f_lasti)
+    return any(
+        step.opname == "BEFORE_ASYNC_WITH" or step.argrepr == "__aexit__" for step in islice(following, 2)
+    )
 
 
 def _is_a(value: object, cls: type) -> bool:
     return not is_mock(value) and isinstance(value, cls)
-
-
-def _imported_library(caller: FrameType | None) -> object:
-    loaded = (sys.modules.get(name) for name in _LIBRARIES)
-    imported = [] if caller is None else list(caller.f_globals.values())
-    return next(
-        (library for library in loaded if library and any(library is name for name in imported)), None
-    )
 
 
 def _urlopen(args: list[Any], kwargs: Mapping[str, Any], real: object) -> HttpCall:
@@ -130,13 +192,7 @@ def _call(method: str, url: object, options: Mapping[str, Any], real: object) ->
     # httpx has a default timeout, and that of a replaced client is not known. Only requests has none.
     has_no_timeout = timeout is None and getattr(real, "__module__", "") == "requests.api"
     timeout_s = float(timeout) if type(timeout) in {int, float} else 5.0  # type: ignore[arg-type]
-    return HttpCall(target, query, named, _body(options), None if has_no_timeout else timeout_s, real)
-
-
-def _body(options: Mapping[str, Any]) -> bytes:
-    given = (plain(options.get(name)) for name in ("json", "data", "content"))
-    body = next((value for value in given if value is not None), "")
-    return (body if isinstance(body, str) else json.dumps(body)).encode(errors="replace")
+    return HttpCall(target, query, named, None if has_no_timeout else timeout_s, real, options)
 
 
 def response_of(result: object) -> Response:
