@@ -219,6 +219,10 @@ def logs():
     except Exception:
         logging.exception("not created")
 
+def signs_in_first(sdk):
+    checks()
+    sdk.create_contact()
+
 def depends(strict):
     if not requests.post(URL).ok and strict:
         raise CrmError
@@ -251,6 +255,7 @@ def test_the_source_gives_the_form_that_running_it_would(module, requests_mock, 
 def test_what_the_source_leaves_open_is_not_known(module):
     crm = module(WRAPPERS)
     assert form(crm.logs, OUTAGE) == ("partial", None, None)
+    assert form(crm.signs_in_first, OUTAGE).basis == "likely"
     chosen = form(crm.depends, OUTAGE)
     assert (chosen.basis, type(chosen.error)) == ("likely", crm.CrmError)
 

@@ -7,6 +7,7 @@ import builtins
 from collections import ChainMap
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
+from itertools import takewhile
 from types import FrameType, FunctionType
 from typing import Final
 
@@ -21,7 +22,7 @@ _OF_ANY_ERROR: Final = frozenset(dir(Exception))
 def deciding_handler(error: Exception, caller: FrameType | None) -> str:
     """Return `file:line` of a handler that the error passes by, or that looks into it; else nothing."""
     place = ""
-    for frame in filter(is_of_user, frames_of(caller)):
+    for frame in filter(is_of_user, takewhile(_is_in_saga, frames_of(caller))):
         names = ChainMap(frame.f_locals, frame.f_globals, frame.f_builtins)
         for handlers in _guards_at(definition_of(frame.f_code), frame.f_lineno):
             caught = [_caught_by(handler, names) for handler in handlers]
@@ -39,6 +40,10 @@ def deciding_handler(error: Exception, caller: FrameType | None) -> str:
                 if not kinds or any(issubclass(kind, Exception) for kind in kinds):  # not only a cancellation
                     place = here
     return place
+
+
+def _is_in_saga(frame: FrameType) -> bool:
+    return frame.f_globals.get("__name__") != "sagaproof._run.supervisor"
 
 
 @lru_cache(maxsize=1024)

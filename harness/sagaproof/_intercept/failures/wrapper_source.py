@@ -121,29 +121,38 @@ class Reading:
             self.is_guess |= is_decorated and self._has_failed != had_failed
         return None if self._has_failed else UNKNOWN
 
-    def _block(self, body: list[ast.stmt], scope: _Scope) -> None:  # a case for each statement
-        for node in body:
+    def _block(self, body: list[ast.stmt], scope: _Scope) -> None:
+        for position, node in enumerate(body, start=1):
             had_failed = self._has_failed
-            match node:
-                case ast.Return(value):
-                    raise End(None if value is None else self._value(value, scope))
-                case ast.Raise(error):
-                    self._raise(error, scope)
-                case ast.Assign([target], value) | ast.AnnAssign(target, _, ast.expr() as value):
-                    self._assign(target, self._value(value, scope), scope)
-                case ast.Expr(value):
-                    is_unknown = self._value(value, scope) is UNKNOWN
-                    self.does_more |= had_failed and is_unknown
-                case ast.If():
-                    self._branch(node, scope)
-                case ast.Try():
-                    self._try(node, scope)
-                case ast.With(items) | ast.AsyncWith(items):
-                    self._with(items, node.body, scope)
-                case ast.For() | ast.AsyncFor() if not had_failed:
-                    self._block([*node.body, *node.orelse], scope)  # a lasting fault ends each round alike
-                case _:
-                    self._skip(node, scope)
+            try:
+                self._statement(node, scope)
+            except End:
+                # The request may only fetch a token. A later write can fail in another way.
+                self.is_guess |= self._has_failed and not had_failed and any(map(_may_write, body[position:]))
+                raise
+
+    def _statement(self, node: ast.stmt, scope: _Scope) -> None:
+        had_failed = self._has_failed
+        match node:
+            case ast.Return(value):
+                raise End(None if value is None else self._value(value, scope))
+            case ast.Raise(error):
+                self._raise(error, scope)
+            case ast.Assign([target], value) | ast.AnnAssign(target, _, ast.expr() as value):
+                self._assign(target, self._value(value, scope), scope)
+            case ast.Expr(value):
+                is_unknown = self._value(value, scope) is UNKNOWN
+                self.does_more |= had_failed and is_unknown
+            case ast.If():
+                self._branch(node, scope)
+            case ast.Try():
+                self._try(node, scope)
+            case ast.With(items) | ast.AsyncWith(items):
+                self._with(items, node.body, scope)
+            case ast.For() | ast.AsyncFor() if not had_failed:
+                self._block([*node.body, *node.orelse], scope)  # a lasting fault ends each round alike
+            case _:
+                self._skip(node, scope)
 
     def _raise(self, node: ast.expr | None, scope: _Scope) -> None:
         if not self._has_failed:
@@ -367,6 +376,11 @@ class Reading:
             raise End(self._error, raises=True)
         body = self._failed.response.decoded()
         return body if name == "json" and isinstance(body, dict) else UNKNOWN
+
+
+def _may_write(statement: ast.stmt) -> bool:
+    called = (node.func for node in ast.walk(statement) if isinstance(node, ast.Call))
+    return any(effect_of(getattr(one, "attr", getattr(one, "id", ""))) is Effect.WRITE for one in called)
 
 
 def _scope_of(function: FunctionType, owner: object) -> _Scope:
