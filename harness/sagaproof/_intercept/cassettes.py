@@ -17,6 +17,10 @@ def open_cassette() -> Any:
     """Return the innermost cassette, or None. In all versions, vcr.py gives it to new connections."""
     if "vcr" not in sys.modules:
         return None
+    # Where their class has it, that saves a connection, for which vcr.py undoes and redoes all its patches.
+    cassette = vars(http.client.HTTPConnection).get("cassette")
+    if hasattr(cassette, "play_counts"):
+        return cassette
     return getattr(http.client.HTTPConnection("localhost"), "cassette", None)
 
 

@@ -17,9 +17,19 @@ def read_path(value: Any, path: str) -> Any:
             value = value.get(step)
         elif isinstance(value, list | tuple) and step.isdigit():
             value = value[int(step)] if int(step) < len(value) else None
+        elif isinstance(value, str | bytes | list) or _would_be_invented(value, step):
+            value = None
         else:
-            value = None if isinstance(value, str | bytes | list) else getattr(value, step, None)
+            value = getattr(value, step, None)
     return value
+
+
+def _would_be_invented(value: object, name: str) -> bool:
+    """Whether a Mock would create this attribute when it is read, which changes it and is slow."""
+    fields = getattr(value, "__dict__", {})
+    if "_mock_children" not in fields or fields.get("_mock_wraps") is not None:
+        return False
+    return name not in fields and name not in fields["_mock_children"] and not hasattr(type(value), name)
 
 
 def with_path(value: Mapping[str, Any], path: str, new: object) -> Mapping[str, Any]:

@@ -142,5 +142,6 @@ def _functions_of(new: object, origin: Origin) -> Iterator[tuple[FunctionType, O
 
 def _is_plain(function: FunctionType) -> bool:
     """Whether a function is the user's, and does its work when it is called."""
-    is_generator = inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)
-    return not is_foreign(str(function.__globals__.get("__file__"))) and not is_generator
+    if is_foreign(str(function.__globals__.get("__file__"))):
+        return False
+    return not (inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function))
