@@ -205,6 +205,9 @@ class _Diagnosis:
     def _ignored_failure(self) -> Cause | None:
         """Blame a write that had no effect, or else any failure after which the saga skipped its work."""
         failed = [call for call in self._history.calls if not call.ok]
+        # A call that fails in the fault-free run too explains no difference from it.
+        usual = {call.first.point for call in (self._history.twin or self._history).calls if not call.ok}
+        failed = [call for call in failed if call.first.point not in usual] or failed
         call = min(failed, key=lambda call: bool(call.effects) or not _is_write_or_stage(call), default=None)
         if call is None:
             return None
