@@ -22,7 +22,6 @@ from sagaproof._model.fault import (
     CALLABLE,
     FORWARDED,
     RAISES,
-    REDIRECTS,
     Application,
     Fault,
     Lands,
@@ -203,7 +202,7 @@ class Candidates:
             self.excluded[operation.full, ", ".join(missing)] = reason
 
     def _depends_on_call(self, operation: Operation, fault: Fault) -> bool:
-        if fault.needs_key or fault.learnt in REDIRECTS or fault.family == ACTIVITY:
+        if fault.needs_key or fault.needs_http or fault.family == ACTIVITY:
             return True
         return any(c.covers(operation.full, fault.name) for c in self._settings.when)
 
@@ -213,7 +212,7 @@ class Candidates:
             return True
         if called.key is None and FAULTS[option.fault].needs_key:
             return False
-        if not called.over_http and FAULTS[option.fault].learnt in REDIRECTS:
+        if not called.over_http and FAULTS[option.fault].needs_http:
             return False
         # If the activity itself is the call, `lost` is its timeout already.
         if FAULTS[option.fault].family == ACTIVITY and (not called.activity or called.is_keyed_by_activity):

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import Final
 
-from sagaproof._model.fault import REDIRECTS, applicable
+from sagaproof._model.fault import applicable
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import Operation
 from sagaproof._model.point import Phase, PointClass
@@ -148,6 +148,6 @@ def _why_unreachable(campaign: Campaign, where: PointClass, fault: str) -> str:
         return "no call here carries a key"
     if any(one.covers(where.operation, fault) for one in campaign.settings.when):
         return "when= matched no call here"
-    if FAULTS[fault].learnt in REDIRECTS:
+    if FAULTS[fault].needs_http:
         return "no call here is made over HTTP"
     return "no run with a fault to spare reached this point"
