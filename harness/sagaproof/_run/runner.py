@@ -35,6 +35,7 @@ from sagaproof._run.stale_conversation import StaleConversation, require_same_re
 from sagaproof._run.supervisor import Supervisor
 from sagaproof._run.unintercepted_writes import Bypasses
 from sagaproof._run.unmodelled import UnmodelledRequests
+from sagaproof._sandbox.seeded_data import SeededData
 from sagaproof._wire.vendor import NotModelled
 from sagaproof.errors import NotInjected, SagaproofError, UsageError, suggest
 
@@ -85,6 +86,8 @@ class Runner:
         self._control_runs = ControlRuns(self.run, self._run_varied)
         self._real = RealCrash(self._env) if real else None
         self._host = host
+        self._test_data = SeededData()
+        self._test_data.is_enabled = self.has_observed_services  # only samples show whether that works
         self._sampled: set[str] = set()
         self._probed: set[str] = set()
         self._repeatable_tools: set[str] = set()
@@ -258,18 +261,13 @@ class Runner:
     def _run(self, script: Script, plan: Plan, fault_free: History | None) -> History:
         run_once, tasks = self._run_once, self._env.background_tasks
         try:
+            history = None
             if not plan and self.has_observed_services and script.name not in self._sampled:
-                # Find the fields that vary, from two runs at different times with different random values.
                 self._sampled.add(script.name)
-                normalizer = self._env.dispatcher.normalizer
-                first = normalizer.start_sample()
-                with self._varied():
-                    run_once(script, self._reset(script, EMPTY), None)
-                second = normalizer.start_sample()
-                run_once(script, self._reset(script, EMPTY), None)
-                normalizer.learn(first, second)
-            tasks.has_given_up = False
-            history = run_once(script, self._reset(script, plan), fault_free)
+                history = self._sample_with_test_data(script)
+            if history is None:
+                tasks.has_given_up = False
+                history = run_once(script, self._reset(script, plan), fault_free)
             if tasks.has_given_up and script.name not in self._probed:
                 # A fault-free run shows which tasks never end. Run again without waiting for those.
                 self._probed.add(script.name)
@@ -282,6 +280,36 @@ class Runner:
         except SagaproofError as error:
             error.under(script.name, str(plan), opaque=script.opaque)
             raise
+
+    def _sample_with_test_data(self, script: Script) -> History | None:
+        """Sample with seeded factories, unless the test needs new data each time, as for a shared table."""
+        data = self._test_data
+        try:
+            first, second, is_final = self._sample(script)
+        except UsageError:
+            if not data.draws:
+                raise
+        else:
+            is_alike = [one.first.site for one in first.calls] == [one.first.site for one in second.calls]
+            if not data.draws or (is_alike and len(data.draws) == 1):
+                return second if is_final else None
+        data.is_enabled = False
+        self._sample(script)
+        return None
+
+    def _sample(self, script: Script) -> tuple[History, History, bool]:
+        """Find the fields that vary, from two runs at different times with different random values.
+
+        Return both runs, and whether there is no such field, so that the second is an ordinary run.
+        """
+        normalizer = self._env.dispatcher.normalizer
+        first_values = normalizer.start_sample()
+        with self._varied():
+            first = self._run_once(script, self._reset(script, EMPTY), None)
+        second_values = normalizer.start_sample()
+        self._env.background_tasks.has_given_up = False
+        second = self._run_once(script, self._reset(script, EMPTY), None)
+        return first, second, not normalizer.learn(first_values, second_values)
 
     def _run_once(self, script: Script, supervisor: Supervisor, fault_free: History | None) -> History:
         if self._host is None:
@@ -360,6 +388,7 @@ class Runner:
 
         def saga() -> None:
             gate.end_set_up()
+            self._test_data.end_set_up()
             try:
                 # The assertions of the test may be about what the saga prints or logs.
                 with self.show_output() if not gate.plan or host.runs.reads_output else nullcontext():
@@ -369,7 +398,7 @@ class Runner:
 
         gate.disable_faults()
         try:
-            with self._env.setting_up():
+            with self._env.setting_up(), self._test_data.seeded():
                 host.run(saga, fault_free=not gate.plan)
         finally:
             self._env.raise_leak()

@@ -51,12 +51,13 @@ class Normalizer:
         self._samples = {}
         return self._samples
 
-    def learn(self, first: Mapping[Path, list[Any]], second: Mapping[Path, list[Any]]) -> None:
-        """Mask whatever differs between two samples from now on."""
-        self._samples = None
+    def learn(self, first: Mapping[Path, list[Any]], second: Mapping[Path, list[Any]]) -> bool:
+        """Mask whatever differs between two samples from now on, and return whether that is anything new."""
+        self._samples, known = None, len(self._varying)
         for path, values in first.items():
             for one, other in zip(values, second.get(path, ()), strict=False):
                 self._varying.update(_differences(one, other, path))
+        return len(self._varying) > known
 
     def arguments(
         self, operation: str, fields: Mapping[str, Any], *, forward: bool, source: Hashable = None
