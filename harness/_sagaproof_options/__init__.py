@@ -127,7 +127,7 @@ class CampaignOptions:
     families: _Names = option(
         (),
         "LIST",
-        "Use only these fault families, in lower case; +name adds one to the defaults.",
+        "Use only these fault families, in lower case; +name adds a family or a fault.",
         sources=_NO_FLAG,
         page="faults.md",
     )
@@ -286,6 +286,7 @@ SESSION_OPTIONS: Final = (
     Option("allow_hosts", _Names, "", "Globs of real hosts that may be reached.", (PYPROJECT,), ()),
     # Replays.
     Option("plan", str, "PLAN", "Replay one plan, such as mail.send.1=503.", (PYTEST,)),
+    Option("action", str, "NAME", "Replay in this action of an audited test, as printed.", (PYTEST,)),
     Option("script", str, "NAME", "Run only this script of an agent.", (PYTEST, REPLAY)),
     Option(
         "beside",

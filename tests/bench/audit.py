@@ -14,10 +14,11 @@ from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
 from tests.bench.markdown import PAGE, table_of, with_part
-from tests.bench.provenance import stamp
+from tests.bench.provenance import REPO, stamp
 
 RESULTS = Path(__file__).with_name("results") / "audit.json"
 MODES = {"plain": [], "audit": ["--saga-audit", "--saga-seconds=3600"]}
+RELEASE = "55a672d"
 FUNCTIONS_PER_MODULE = 5
 TESTS_PER_FILE = 50
 SITES_PER_FUNCTION = 3
@@ -95,10 +96,12 @@ def write_project(folder, suite):
         (folder / f"test_{first}.py").write_text(head + tests, encoding="utf-8")
 
 
-def session(folder, *arguments):
+def session(folder, *arguments, harness=None):
     """Run pytest with no other plugin. Return its output, CPU seconds and peak resident megabytes."""
     environment = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_PLUGINS": "_sagaproof_pytest"}
     environment.pop("PYTHONDONTWRITEBYTECODE", None)
+    if harness is not None:
+        environment["PYTHONPATH"] = str(harness)
     command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", *arguments]
     with subprocess.Popen(
         command, cwd=folder, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
@@ -110,9 +113,9 @@ def session(folder, *arguments):
     return output, usage.ru_utime + usage.ru_stime, int(peak[1]) / 1024
 
 
-def cost(folder, suite, mode):
+def cost(folder, suite, mode, harness=None):
     """Return the seconds and megabytes of a session, which must have done all of its work."""
-    output, seconds, megabytes = session(folder, *MODES[mode])
+    output, seconds, megabytes = session(folder, *MODES[mode], harness=harness)
     assert f"\n{suite.tests} passed" in output, output
     if mode == "audit":
         assert f"\n{suite.functions * SITES_PER_FUNCTION} call sites explored" in output, output
@@ -143,6 +146,26 @@ def measured(shapes, rounds):
         return found
 
     return {shape: [medians(suite) for suite in (SMALLEST, *pair)] for shape, pair in shapes.items()}
+
+
+def against_release(suite, rounds):
+    """Return a table of the CPU time for each call site, of this code and of the release in turn."""
+    with TemporaryDirectory() as root, TemporaryDirectory() as released:
+        archive = subprocess.run(
+            ["git", "archive", RELEASE, "harness"], cwd=REPO, check=True, capture_output=True
+        )
+        subprocess.run(["tar", "-x", "-C", released], input=archive.stdout, check=True)
+        write_project(Path(root), suite)
+        samples = {Path(released, "harness"): [], None: []}
+        for harness in samples:
+            session(root, *MODES["audit"], "-k", "test_39", harness=harness)  # writes the bytecode
+        for _ in range(rounds):
+            for harness, taken in samples.items():
+                taken.append(cost(root, suite, "audit", harness)["seconds"])
+    sites = suite.functions * SITES_PER_FUNCTION
+    before, now = (1000 * median(taken) / sites for taken in samples.values())
+    head = ["call sites", f"{RELEASE}, ms per site", "this commit, ms per site", "ratio"]
+    return table_of(head, [[str(sites), f"{before:.0f}", f"{now:.0f}", f"**{now / before:.2f}**"]])
 
 
 def filled(page, found):
@@ -183,8 +206,10 @@ def _row(name, suite):
 
 
 if __name__ == "__main__":
-    results = measured(SHAPES, rounds=9)
+    results = measured(SHAPES, rounds=3)
     RESULTS.write_text(json.dumps(results, indent=1) + "\n", encoding="utf-8")
-    PAGE.write_text(filled(PAGE.read_text(encoding="utf-8"), results), encoding="utf-8")
-    stamp(PAGE, "audit")
+    compared = against_release(Suite(40, 40), rounds=3)
+    page = with_part(filled(PAGE.read_text(encoding="utf-8"), results), "audit-release", compared)
+    PAGE.write_text(page, encoding="utf-8")
+    stamp(PAGE, "audit", "audit-release")
     print(f"{PAGE} is up to date again")

@@ -79,7 +79,8 @@ _EXPLORED_TOTALS = (
 )
 _AUDIT_TOTALS = (
     r"^(?P<problems>\d+) problems?(?:, of which (?P<guessed>\d+) rests? on a guess)?"
-    r"(?:; (?P<known>\d+) more in the baseline)?\n"
+    r"(?:; (?P<known>\d+) more in the baseline)?"
+    r"(?:; (?P<leftovers>\d+) failures? leaves? writes behind)?\n"
     r"(?P<sites>\d+) call sites? explored in (?P<runs>\d+) runs?, (?P<unexplored>\d+) not explored$"
 )
 _REPLAY_RESULT = r"(?:no|(?P<problems>\d+)) problems?(?: from (?P<findings>\d+) findings?)? in the replay of "
@@ -248,6 +249,7 @@ def example(
 ) -> Callable[[Mapping[str, str]], Example]:
     for name in ("CI", "BUILD_NUMBER", "GITHUB_STEP_SUMMARY", "PYTEST_ADDOPTS", "SAGAPROOF_CHECK"):
         monkeypatch.delenv(name, raising=False)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(pytester.path.parent / "cache"))
     monkeypatch.setenv("COLUMNS", "120")
     # Loading all plugins that are installed would take most of the time of most of these tests.
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")

@@ -5,7 +5,8 @@ import textwrap
 import pytest
 from tests.plugin.audited import AUDIT, printed_command, with_responses
 
-from sagaproof._audit.summary import _condensed_messages
+from sagaproof._audit.results import no_result, no_results
+from sagaproof._audit.summary import _condensed
 
 # What the code accepts ----------------------------------------------------------------------------------
 
@@ -49,10 +50,10 @@ def test_a_warning_is_shown_without_verbose_output(example):
 
 
 def test_the_three_most_common_warnings_are_shown_and_the_others_counted():
-    tests = [{"gaps": [], "accepted": [], "warnings": list(texts)} for texts in ("abcde", "de", "e")]
-    *shown, rest = _condensed_messages(tests)
+    tests = [no_result("test") | {"warnings": list(texts)} for texts in ("abcde", "de", "e")]
+    *shown, rest = _condensed(tests, no_results())
     assert shown == ["warning: e", "warning: d", "warning: a"]
-    assert rest.startswith("2 ")
+    assert " 2 more " in rest
 
 
 def test_a_job_that_marks_an_item_as_failed_and_goes_on_has_handled_it(example):
@@ -84,7 +85,7 @@ def test_raising_after_a_successful_retry_is_blamed_on_that_call(example):
                 raise
             requests.post(f"{URL}/mail", timeout=5).raise_for_status()
     """
-    ran = with_responses(example, body).run(*AUDIT).came_to(1, passed=1).shows(r"(?m)^1 problem$")
+    ran = with_responses(example, body).run(*AUDIT).came_to(1, passed=1).audited(problems=1, guessed=0)
     ran.prints_line("[", "shop.post_reports_close")
 
 
@@ -111,7 +112,7 @@ def test_a_later_exception_does_not_hide_that_a_failure_was_handled(example):
             except ValueError:
                 return
     """
-    with_responses(example, body).run(*AUDIT).came_to(0, passed=1).prints_line("1 operation")
+    with_responses(example, body).run(*AUDIT).came_to(0, passed=1).prints_line("1 accepted")
 
 
 @pytest.mark.parametrize(
@@ -357,3 +358,19 @@ def test_a_problem_in_a_shared_client_names_every_operation_that_has_it(example)
     ran = project.run(*AUDIT).says("shop.post_orders").shows(r"also +shop.post_parcels")
     assert ran.output.count("[ignored-failure]") == 1
     project.run("--saga-audit", "-v").shows(r"also +shop.post_parcels: .*--from-test .*\[ship\]")
+
+
+@pytest.mark.parametrize(("check", "status"), [("", 1), (".raise_for_status()", 0)])
+def test_a_route_with_a_parameter_does_not_stand_for_the_undo(example, check, status):
+    body = f"""
+        def run():
+            hold = requests.post(URL + "/holds", timeout=5)
+            hold.raise_for_status()
+            seat = requests.post(URL + "/77", timeout=5)
+            if seat.status_code == 422:
+                requests.post(URL + "/releases", json=hold.json(), timeout=5){check}
+            seat.raise_for_status()
+    """
+    test = 'post.return_value.json.return_value = {"id": "ho_1"}; app.run()'
+    ran = with_responses(example, body, test).run(*AUDIT).came_to(status, passed=1)
+    assert ("[silent-compensation-failure]" in ran.output) == bool(status)

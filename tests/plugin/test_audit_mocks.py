@@ -38,7 +38,8 @@ def test_an_exception_for_server_errors_is_not_raised_for_a_timeout(example):
         class Api5xxError(Exception): ...
 
         def call(method, path):
-            return requests.request(method, f"https://zones.test{path}", timeout=5)
+            if requests.request(method, f"https://zones.test{path}", timeout=5).status_code >= 400:
+                raise Api5xxError
 
         def run():
             try:
@@ -47,13 +48,17 @@ def test_an_exception_for_server_errors_is_not_raised_for_a_timeout(example):
                 call("POST", "/zones")
     """
     test = "import app\ndef test_run(monkeypatch): monkeypatch.setattr(app, 'call', lambda *_: {}); app.run()"
-    example({"app": app, "test_app": test}).run(*AUDIT).came_to(0, passed=1).audited(sites=1)
+    ran = example({"app": app, "test_app": test}).run(*AUDIT).audited(problems=1, sites=1)
+    # A timeout would be the simpler example of the duplicate.
+    ran.says("[duplicate-write]", "=500-applied").does_not_say("=lost")
 
 
 def test_an_error_in_a_successful_response_marks_a_test_of_a_failure(example):
     body = "def run(): requests.post(f'{URL}/orders', timeout=5)"
     project = with_responses(example, body, "post.return_value.json.return_value = {'ok': False}; app.run()")
-    project.run(*AUDIT).came_to(5, passed=1).prints_line("1 reached")
+    project.run(*AUDIT).came_to(1, passed=1).says("--from-test test_app.py")
+    happy = (project.path / "test_app.py").read_text().replace("False", "True")
+    example({"test_happy": happy}).run(*AUDIT).came_to(1, passed=2).says("--from-test test_happy.py")
 
 
 def test_a_patched_function_that_posts_with_a_given_client_writes(example):
@@ -194,7 +199,7 @@ def test_the_last_of_two_calls_is_the_subject_of_a_test(example):
             requests.post(f"{URL}/parcels", timeout=5)
     """
     ran = with_responses(example, body, "app.prepare(); app.run()").run(*AUDIT).came_to(1, passed=1)
-    ran.says("shop.post_parcels").prints_line("1 reached")
+    ran.shows(r"(?m)--saga-plan=shop.post_parcels\S+$").audited(sites=2, unexplored=0)
 
 
 def test_fake_sockets_respond_to_requests(example):

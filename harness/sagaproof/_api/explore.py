@@ -46,6 +46,8 @@ def explore(
     recover: Callable[..., Any] | None = None,
     scripts: Iterable[Script] = (),
     redeliver: bool | Callable[..., Any] = False,
+    saga_call: int | None = None,
+    no_leftovers: Mapping[str, Sequence[str]] | None = None,
     **options: Unpack[ExploreOptions],
 ) -> Callable[[Callable[P, object]], Callable[P, None]]: ...
 def explore(
@@ -70,6 +72,8 @@ def explore(
     recover: Callable[..., Any] | None = None,
     scripts: Iterable[Script] = (),
     redeliver: bool | Callable[..., Any] = False,
+    saga_call: int | None = None,
+    no_leftovers: Mapping[str, Sequence[str]] | None = None,
     **options: Unpack[ExploreOptions],
 ) -> Any:
     """Run the saga of a test under each plan of faults, and fail the test if a check is violated.
@@ -123,6 +127,10 @@ def explore(
             repeats the call of `saga`. Otherwise pass the function that handles the request again; it may
             take the world. This enables crashes at every level. After a crash, a Celery task is delivered
             again only with `acks_late` and `reject_on_worker_lost`.
+        saga_call: Which of the test's calls of `saga` to explore, counted from 1. By default the first.
+        no_leftovers: The writes that must not stay after a failure, by its plan:
+            `{"mail.send.1=422": ["billing.create_invoice"]}`. These plans are run at every level, and neither
+            an exception nor a log record excuses such a write.
         **options: The options of the campaign, below. pytest's command line overrides them, and they override
             `[tool.sagaproof]`.
 
@@ -141,7 +149,7 @@ def explore(
         faults: The maximum number of faults per run, from 0 to 5. The default is 2.
         statuses: The HTTP statuses to inject: "representative" (the default) or "all".
         durations: How many attempts a fault lasts: any of "once", "twice" and "all".
-        families: Use only these fault families. "+name" adds one to the defaults.
+        families: Use only these fault families. "+name" adds a family or a fault to the defaults.
         exclude: Faults to omit, each with a reason: `{"mail.send=503": "reason"}`. Globs are allowed.
         runs: Stop after this many runs. Remaining plans make the test incomplete.
         seconds: Stop after this much real time. Remaining plans make the test incomplete.

@@ -29,6 +29,7 @@ from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Called
 from sagaproof._model.script import OPAQUE, Script
+from sagaproof._search.no_leftovers import NoLeftovers
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._search.stages import LONG_PLANS, LONG_PLANS_OF_SLOW_RUNS, stages_of
@@ -74,8 +75,11 @@ class Exploration:
     recover: Callable[..., Any] | None = None
     scripts: tuple[Script, ...] = ()
     redeliver: bool | Callable[..., Any] = False
+    saga_call: int | None = None
+    no_leftovers: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
+        self._check_saga_call()
         self._check_redelivery()
         if bool(self.scripts) != (self.agent is not None):
             raise UsageError(
@@ -105,6 +109,18 @@ class Exploration:
         self._check_entries()
         self.settings()  # validates the options
         RetryBudgets(self.attempts)
+        NoLeftovers(self.no_leftovers)
+
+    def _check_saga_call(self) -> None:
+        if self.saga_call is None:
+            return
+        if type(self.saga_call) is not int or self.saga_call < 1:
+            problem, advice = f"saga_call={self.saga_call!r} is not valid", "Count the calls from 1."
+        elif self.saga is None or isinstance(self.saga, WorkflowClass):
+            problem, advice = "saga_call= needs a function, a task or a route as saga=", "Remove it."
+        else:
+            return
+        raise UsageError(problem, where=self.name, advice=advice)
 
     def _check_entries(self) -> None:
         for entry in self.independent:
@@ -202,7 +218,7 @@ ARGUMENTS: Final = tuple(
 """The arguments of `explore` that are not options of the campaign."""
 
 _LISTS: Final = frozenset({"invariants", "independent", "checks", "sometimes", "allow_hosts", "scripts"})
-_MAPPINGS: Final = frozenset({"attempts", "skip_checks", "hosts", "when"})
+_MAPPINGS: Final = frozenset({"attempts", "skip_checks", "hosts", "when", "no_leftovers"})
 _NEVER_STRINGS: Final = _LISTS | {"systems", "allow_fixtures", "best_effort", "require_sometimes"}
 
 

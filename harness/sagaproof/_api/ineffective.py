@@ -91,6 +91,7 @@ def patterns_of(exploration: Exploration) -> tuple[Pattern, ...]:
         "independent": [entry for entry in exploration.independent if isinstance(entry, str)],
     }
     paired = [glob for entry in exploration.independent if not isinstance(entry, str) for glob in entry]
+    forbidden = [glob for writes in exploration.no_leftovers.values() for glob in writes]
     # 0.1.0 accepts any glob in a scenario, in a pair or for wrapped functions. It has no `delivery`.
     is_scenario = exploration.base is not None
     return (
@@ -100,6 +101,7 @@ def patterns_of(exploration: Exploration) -> tuple[Pattern, ...]:
             for glob in globs[setting]
         ),
         *(Pattern("independent", glob, where, must_match=False) for glob in paired),
+        *(Pattern("no_leftovers", glob, where, must_match=True) for glob in forbidden),
         *(Pattern("delivery", glob, where, must_match=True) for glob, _ in own.delivery),
     )
 

@@ -24,6 +24,8 @@ _USE_EXPLORE: Final = "Use it in @explore(agent=..., scripts=...)."
 
 _NOT_APPLIED: Final = {
     "saga": "A machine calls the tools of agent=. Use @explore(saga=...) for a function.",
+    "saga_call": _USE_EXPLORE,
+    "no_leftovers": _USE_EXPLORE,
     "invariants": "Name it world_invariants: Hypothesis uses invariants for its own.",
     "redeliver": "The rule repeat_call repeats tool calls.",
     "allow_fixtures": "A machine takes no fixtures. Prepare each run in set_up.",

@@ -13,7 +13,7 @@ import unittest
 import warnings
 from collections.abc import Callable, Collection, Generator, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
-from functools import partial, wraps
+from functools import cache, partial, wraps
 from importlib import import_module
 from types import MethodType
 from typing import Any, Final
@@ -22,11 +22,14 @@ from unittest import mock
 import pytest
 
 from sagaproof._drivers.existing_test import TestCall
+from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._sandbox.patching import require
 from sagaproof.errors import UsageError
 
 _OUTPUT_FIXTURES: Final = frozenset({"capsys", "capsysbinary", "capteesys", "capfd", "capfdbinary", "caplog"})
 _COPY: Final = pytest.StashKey[bool]()
+
+_FAILED_SUBTESTS: Final = pytest.StashKey[list[str]]()
 
 _calls: Final[dict[object, TestCall]] = {}
 
@@ -84,9 +87,32 @@ def current_call(body: object) -> TestCall | None:
     return _calls.get(body)
 
 
+class _CopyHooks:
+    """The hooks of a copy. Its subtests are not reported, since they would count as tests of the session."""
+
+    def __init__(self, copy: pytest.Item) -> None:
+        self._hooks = copy.session.gethookproxy(copy.path)
+        self._failed = copy.stash.setdefault(_FAILED_SUBTESTS, [])
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._hooks, name)
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if report.failed:
+            self._failed.append(report.longreprtext)
+
+    def pytest_exception_interact(self, **_: object) -> None:
+        """Start no debugger."""
+
+
+@cache
+def _without_reports(kind: type) -> Any:
+    return type(kind.__name__, (kind,), {"ihook": property(_CopyHooks)})
+
+
 def _copy_of(item: pytest.Function) -> Any:
     """Return a new item for the same test, with a new class instance and no fixtures set up."""
-    copy = type(item).from_parent(
+    copy = _without_reports(type(item)).from_parent(
         item.parent,
         name=item.name,
         callspec=getattr(item, "callspec", None),
@@ -111,6 +137,14 @@ def per_test_fixtures(item: pytest.Function) -> list[str]:
         if definition.scope == "function"
         and definition.func.__module__ not in {"_pytest.python", "_sagaproof_pytest"}
     ]
+
+
+def has_own_fixtures(item: pytest.Function) -> bool:
+    """Whether a test has a fixture or a `setUpClass` that does not come from a plugin."""
+    files = (
+        one.func.__code__.co_filename for one in _definitions(item).values() if inspect.isfunction(one.func)
+    )
+    return any(one.baseid for one in _definitions(item).values()) or not all(map(is_foreign, files))
 
 
 def uses_our_world(item: pytest.Function) -> bool:
@@ -224,6 +258,9 @@ class ItemRuns:
             self._phase("setup", errors)
             if not errors:
                 self._phase("call", errors)
+                errors += [
+                    AssertionError(f"a subtest failed\n{text}") for text in copy.stash[_FAILED_SUBTESTS]
+                ]
         finally:
             del _calls[self._body]
             self._phase("teardown", errors, nextitem=copy.parent)

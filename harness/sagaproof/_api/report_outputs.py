@@ -88,7 +88,7 @@ class Publisher:
         if self.junit is not None:
             texts[self.junit] = as_junit(report)
         if self.markdown is not None:
-            texts[self.markdown] = as_markdown(report)
+            texts[self.markdown] = as_markdown(report, has_all_rows=True)
         write_atomically(texts)
         lines = [f"report: {path}" for path in texts]
         if self.write_baseline is not None:

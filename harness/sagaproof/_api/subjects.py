@@ -31,6 +31,7 @@ from sagaproof._drivers.protocol import Driver
 from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.script import OPAQUE, Script
+from sagaproof._search.no_leftovers import NoLeftovers
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.subject import Subject
 from sagaproof._sometimes import catalogue as states
@@ -81,6 +82,8 @@ def subject_of_test(
         redeliver = _redelivery(exploration) or exploration.redeliver
         hosting = HostedTask if isinstance(saga, CeleryTask) else HostedSaga
         host = hosting(body, runs, saga, claim, _recovery(exploration), redeliver=redeliver)
+        if exploration.saga_call is not None:
+            host.choose_call(exploration.saga_call)
         driver, claim = host.driver, host.claim
     return _subject(exploration, name, driver, world, options, claim=claim, host=host)
 
@@ -251,6 +254,8 @@ def _checks(exploration: Exploration) -> tuple[Check, ...]:
     for check in exploration.checks:
         if check.slug in built_in:
             raise UsageError(f"there is a built-in check {check.slug!r}", advice="Give yours another slug.")
+    if exploration.no_leftovers:
+        enabled += (NoLeftovers(exploration.no_leftovers),)
     return (*enabled, *map(guard_user_check, exploration.checks))
 
 

@@ -9,13 +9,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
+from types import FunctionType
 from typing import Final, NamedTuple
 
 import pytest
 
 from sagaproof._inference.reactions import Place
-from sagaproof._inference.recording import Call, Recording
-from sagaproof._inference.write_watcher import SeenWrite
+from sagaproof._inference.write_watcher import SeenWrite, is_guessed_write
 
 _TESTS_PER_SITE: Final = 3
 """The first test may be one of a failure, or may not be repeatable."""
@@ -39,6 +39,7 @@ class Site:
     operation: str
     after: str
     description: str = field(compare=False, repr=False)
+    is_guessed: bool = field(compare=False, repr=False)
 
     @cached_property
     def key(self) -> str:
@@ -46,13 +47,20 @@ class Site:
         return _digest((self.places, self.operation))
 
 
+def site_of(write: SeenWrite) -> Site:
+    """Return the call site of a write, whatever was written before."""
+    places, target = write.places, write.target
+    # A view of a framework may write without any line of the project.
+    operation = (target.method or target.path) if places else write.description
+    return Site((*places[:-2][:1], *places[-2:]), operation, "", write.description, is_guessed_write(target))
+
+
 def sites_of(writes: Sequence[SeenWrite]) -> frozenset[Site]:
     """Return the call sites of the writes that a test has made."""
     sites: set[Site] = set()
     previous, previous_line = "", 0
     for write in writes:
-        places, target = write.places, write.target
-        site = Site((*places[:-2][:1], *places[-2:]), target.method or target.path, "", write.description)
+        site = site_of(write)
         # A write follows another if one statement of the test makes both. A loop or a retry adds nothing.
         if write.test_line == previous_line and site.key != previous:
             site = replace(site, after=previous)
@@ -61,40 +69,20 @@ def sites_of(writes: Sequence[SeenWrite]) -> frozenset[Site]:
     return frozenset(sites)
 
 
-def stopped_sites(recording: Recording) -> set[str]:
-    """Return the keys of the sites at which every recorded fault led to an attempt that was stopped."""
-    stopped: set[str] = set()
-    judged: set[str] = set()
-    for run in recording.faulted:
-        if (call := run.failed_call) is not None:
-            writes = [write for write in recording.saga.writes if _is_same_write(write, call)]
-            keys = stopped if run.history.is_aborted else judged
-            keys.update(site.key for site in sites_of(writes))
-    return stopped - judged
-
-
-def _is_same_write(write: SeenWrite, call: Call) -> bool:
-    """Whether a call of a recorded run repeats a write that was watched. Their paths may have other ids."""
-    watched, recorded = write.target, call.request.target
-    if (watched.method or watched.path) != (recorded.method or recorded.path):
-        return False
-    # A watched write also has the callers in the thread or task that waits for it.
-    lines = {(caller.code, caller.line) for caller in write.callers}
-    return watched.host == recorded.host and all((one.code, one.line) in lines for one in call.callers)
-
-
 class Candidate(NamedTuple):
-    """A test that has passed, and the call sites that it has reached."""
+    """A test that has passed, the call sites that it has reached, and the functions of its actions."""
 
     item: pytest.Function
     sites: frozenset[Site]
     number: int
+    functions: frozenset[FunctionType]
 
     @property
-    def order(self) -> tuple[bool, int, int]:
+    def order(self) -> tuple[bool, int, int, int]:
         """The happy path with the most writes comes first."""
         is_of_failure = _TEST_OF_FAILURE.search(self.item.name.replace("_", " ")) is not None
-        return is_of_failure, -len(self.sites), self.number
+        certain = sum(not site.is_guessed for site in self.sites)
+        return is_of_failure, -certain, -len(self.sites), self.number
 
 
 class CallSites:
@@ -114,13 +102,20 @@ class CallSites:
         """The sites that any test has reached."""
         return list(self._candidates)
 
-    def add(self, item: pytest.Function, sites: frozenset[Site], *, has_passed: bool) -> None:
+    def add(
+        self,
+        item: pytest.Function,
+        sites: frozenset[Site],
+        functions: frozenset[FunctionType],
+        *,
+        has_passed: bool,
+    ) -> None:
         """Note the sites of a test."""
         self._count += 1
         for site in sites:
             known = self._candidates.setdefault(site, [])
             if has_passed:
-                known.append(Candidate(item, sites, self._count))
+                known.append(Candidate(item, sites, self._count, functions))
                 known.sort(key=lambda candidate: candidate.order)
                 del known[_TESTS_PER_SITE:]
 
@@ -155,10 +150,11 @@ class CallSites:
         wanted = (site for site in sorted(candidate.sites) if candidate in self._candidates[site])
         if all(site in self._taken for site in wanted):
             return []
-        return list(self._reserve(sorted(candidate.sites - self._taken)))
+        return list(self.reserve(candidate.sites))
 
-    def _reserve(self, sites: Iterable[Site]) -> Iterator[Site]:
-        for site in sites:
+    def reserve(self, sites: Iterable[Site]) -> Iterator[Site]:
+        """Reserve and yield those of some sites that no process has taken."""
+        for site in sorted(set(sites) - self._taken):
             try:
                 if self._shared is not None:
                     (self._shared / _digest(site)).touch(exist_ok=False)

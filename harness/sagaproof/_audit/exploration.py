@@ -1,206 +1,330 @@
-"""Explore one ordinary test with the declarations that are inferred for it."""
+"""Explore one action of an ordinary test: record its failures, and judge them with inferred declarations."""
 
 from __future__ import annotations
 
 import linecache
 import shlex
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
+from types import FunctionType
 from typing import NamedTuple
+
+import pytest
 
 from sagaproof._api.campaigns import run_campaign
 from sagaproof._api.explored_test import Exploration, parse_arguments
 from sagaproof._api.subjects import subject_of_test, systems_of_test
-from sagaproof._audit.call_sites import sites_of, stopped_sites
-from sagaproof._audit.results import Obstacle, TestResult
-from sagaproof._drivers.existing_test import described
+from sagaproof._audit.call_sites import site_of
+from sagaproof._audit.results import ActionResult, SiteState, furthest, no_result
+from sagaproof._checks.fate.policy import Suspicion
+from sagaproof._drivers.existing_test import HostedSaga, described
+from sagaproof._inference.actions import Action, find_actions, select_action
 from sagaproof._inference.inference import Inference
 from sagaproof._inference.reactions import Place
-from sagaproof._inference.recorder import OutOfTime, Recorder
+from sagaproof._inference.recorded_rows import SECOND_ATTEMPT, rows_of
+from sagaproof._inference.recorder import OnlyReads, Recorder, TestsFailure
 from sagaproof._inference.recording import Recording
 from sagaproof._inference.repeated_test import RepeatedTest
 from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._model.notice import incomplete
 from sagaproof._model.plan import Plan
+from sagaproof._model.script import OPAQUE
 from sagaproof._plugin.scan import relative_nodeid
 from sagaproof._plugin.session import PytestSession
+from sagaproof._report.build.finding import name_of_action, replay_line
+from sagaproof._report.failure_table import failure_part, merge_rows
 from sagaproof._report.formatting import PathShortener, one_line
 from sagaproof._report.json_file import as_json
 from sagaproof._report.problems import new_problems
-from sagaproof._report.schema import ProblemPart, Report, ScenarioPart
-from sagaproof._report.text.messages import gap_names, notice_messages
+from sagaproof._report.redactor import Redactor
+from sagaproof._report.schema import FailurePart, ProblemPart, Report, ScenarioPart
+from sagaproof._report.text.messages import effect_warnings, gap_names, notice_messages
 from sagaproof._report.text.trace import replay_lines
 from sagaproof._run.environment import STOPPED_RUNS
 from sagaproof._sandbox import real_time
+from sagaproof._sandbox.containment import Containment
 from sagaproof._search.campaign import Campaign
+from sagaproof._search.fault_free import describe_exception
+from sagaproof._search.settings import Settings
 from sagaproof.errors import SagaproofError
 
 
-class Explored(NamedTuple):
-    """The result of a test, and the obstacle for its sites.
+class Context(NamedTuple):
+    """`loaded` are the modules of the collection, and `helpers` the lines that write for several others."""
 
-    `sites` has those that got faults, by key. They have an obstacle of their own, which is empty if they were
-    explored.
-    """
-
-    result: TestResult
-    sites: dict[str, str]
-    obstacle: Obstacle
+    session: PytestSession
+    containment: Containment
+    loaded: frozenset[str]
+    helpers: Collection[Place] = ()
 
 
-def explore_test(
-    test: RepeatedTest,
-    session: PytestSession,
-    loaded_modules: frozenset[str],
-    deadline: float,
-    helpers: Collection[Place] = (),
-) -> Explored:
-    """Explore a test until a time on the monotonic clock. Nothing is raised, not even an interrupt.
-
-    `helpers` are the lines that write on behalf of several others.
-    """
-    result: TestResult = {
-        "nodeid": relative_nodeid(test.item.config, test.item.nodeid),
-        "sites": [],
-        "is_explored": False,
-        "runs": 0,
-        "reason": "",
-        "problems": [],
-        "known": 0,
-        "accepted": [],
-        "stopped": [],
-        "messages": [],
-        "gaps": [],
-        "warnings": [],
-        "trace": [],
-        "whole": "",
-    }
-    sites: dict[str, str] = {}
+@contextmanager
+def _repeating(item: pytest.Function, context: Context, result: ActionResult) -> Iterator[RepeatedTest]:
+    """Enclose runs of a test, and count them. Any error but an interrupt becomes the `reason`."""
+    test = RepeatedTest(item, context.containment)
     try:
         with test.contained():
-            recording = Recorder(test, loaded_modules, deadline).record(happy_path_only=True)
-            obstacle = _explore_recording(test, recording, session, deadline, result, helpers)
-        sites = dict.fromkeys(stopped_sites(recording), Obstacle.STOPPED)
-        if result["is_explored"]:
-            sites = {site.key: sites.get(site.key, "") for site in sites_of(recording.saga.writes)}
+            yield test
     except KeyboardInterrupt:
-        obstacle = Obstacle.INTERRUPTED
+        raise
     except SagaproofError as error:
         result["reason"] = error.what
-        obstacle = Obstacle.TIME if isinstance(error, OutOfTime) else Obstacle.ERROR
     except BaseException as error:  # noqa: BLE001  # one test must not stop the audit, whatever it raises
         result["reason"] = described(error)
-        obstacle = Obstacle.ERROR
-    if test.error is not None:  # whatever else went wrong is its consequence
-        result["reason"] = test.error.what
-    result["runs"], result["stopped"] = test.count, test.attempts
-    return Explored(result, sites, obstacle)
+    finally:
+        if test.error is not None:  # whatever else went wrong is its consequence
+            result["reason"] = test.error.what
+        result["runs"] += test.count
+        result["stopped"] = list(dict.fromkeys([*result["stopped"], *test.attempts]))
 
 
-def _explore_recording(  # noqa: PLR0917
-    test: RepeatedTest,
-    recording: Recording,
-    session: PytestSession,
-    deadline: float,
-    result: TestResult,
-    helpers: Collection[Place],
-) -> Obstacle:
-    """Fill in the result, and return the obstacle for the sites that were not explored."""
-    if failures := recording.failures_of_test():
-        result["reason"] = f"it tests a failure: {failures[0]}"
-        return Obstacle.ONLY_FAILURES
+def actions_of(
+    item: pytest.Function, context: Context, expected: frozenset[FunctionType]
+) -> tuple[list[Action], ActionResult]:
+    """Return the actions of a test, and a result with the runs that this took, or the reason for none."""
+    actions, result = [], no_result(relative_nodeid(item.config, item.nodeid))
+    with _repeating(item, context, result) as test:
+        actions = find_actions(test, context.loaded, expected)
+    return actions, result
 
-    def explore(inference: Inference) -> bool:
+
+def replay_plan(item: pytest.Function, context: Context, plan: Plan) -> ActionResult:
+    """Replay a problem, or a row of the failure table."""
+    result = no_result(relative_nodeid(item.config, item.nodeid))
+    action = None
+    with _repeating(item, context, result) as test:
+        action = select_action(find_actions(test, context.loaded), context.session.options.action)
+    if action is None:
+        return result
+    audited = AuditedAction(item, action, context)
+    if SECOND_ATTEMPT in plan:
+        audited.replay_row(plan)
+    else:
+        audited.explore(float("inf"))
+    return audited.result
+
+
+class AuditedAction:
+    """The exploration of one action. It keeps no run, since an audit has many that wait for their turn.
+
+    `states` says how far it has got with each site, by key. If it `waits_for_others`, it ends before its
+    first fault should the action turn out to test a failure, and then `is_postponed`.
+    """
+
+    def __init__(self, item: pytest.Function, action: Action, context: Context) -> None:
+        self._item, self._action, self._context = item, action, context
+        self._nodeid = relative_nodeid(item.config, item.nodeid)
+        self._writes = {site_of(write).key: write for write in reversed(action.writes)}
+        self.result = no_result(name_of_action(self._nodeid, action.label))
+        self.states: dict[str, SiteState] = {}
+        self.waits_for_others = self.is_postponed = False
+        self.is_suspect = False
+        """Whether a fault has met a handler or left something behind."""
+
+    def reject(self, keys: Collection[str], deadline: float) -> None:
+        """Give some sites their first fault, before a time on the monotonic clock."""
+        writes = [write for key, write in reversed(self._writes.items()) if key in keys]
+        with self._recorder(deadline) as (_, recorder):
+            self._note(recorder.reject(writes))
+
+    def explore(self, deadline: float) -> None:
+        """Record all faults and judge them."""
+        with self._recorder(deadline) as (test, recorder):
+            recording = recorder.record()
+            self._note(recording)
+            inference, database_error = Inference(recording), recording.database_error
+            self._judge(test, recording, inference, deadline)
+            if not self.result["is_explored"] and inference.tables is not None and not _is_past(deadline):
+                database_error = self.result["reason"]
+                self._judge(test, recording, Inference(recording, with_database=False), deadline)
+            if database_error:
+                self.result["messages"].insert(0, f"gap: its database is left out, because {database_error}")
+                self.result["gaps"].append("database writes")
+        for key, state in self.states.items():
+            if state is SiteState.FAULTED and not _is_past(deadline):
+                self.states[key] = SiteState.UNJUDGED
+
+    def replay_row(self, plan: Plan) -> None:
+        """Make the run of a row again. Like the row, it is not judged."""
+        with self._recorder(float("inf")) as (_, recorder):
+            recording = recorder.replay(plan.faults)
+            [run] = recording.faulted
+            if run.history.is_aborted:
+                self.result["reason"] = "the run was stopped"
+                return
+            self._note(recording)
+            campaign = Campaign(
+                self.result["name"], self._settings(), (), replayed=(run.again or run).history
+            )
+            replayed = self._context.session.report_of(campaign).scenarios[0].replayed
+            assert replayed is not None
+            self.result["trace"] = replay_lines(replayed)
+
+    def publish_unjudged(self) -> None:
+        """Add the table to the reports if no verdict has done so."""
+        if self.result["rows"] and not self.result["is_explored"]:
+            gap = incomplete(
+                f"its faults were not judged: {self.result['reason'] or 'the audit ended first'}"
+            )
+            campaign = Campaign(self.result["name"], self._settings(), (), notices=[gap])
+            self._publish(self._context.session.report_of(campaign), runs=self.result["runs"])
+
+    def _settings(self) -> Settings:
+        exploration = Exploration(body=self._item.function, saga=self._action.entry)
+        return self._context.session.options.settings_for(exploration)
+
+    @contextmanager
+    def _recorder(self, deadline: float) -> Iterator[tuple[RepeatedTest, Recorder]]:
+        rest = SiteState.ERROR
+        self.result["reason"], self.is_postponed = "", False
+        with _repeating(self._item, self._context, self.result) as test:
+            try:
+                yield test, Recorder(test, self._action, deadline, happy_path_only=self.waits_for_others)
+            except TestsFailure:
+                self.is_postponed = True
+            except OnlyReads:
+                rest = SiteState.READ
+        self.waits_for_others = False
+        if not self.is_postponed:
+            for key in self.result["sites"]:
+                self.states.setdefault(key, SiteState.TIME if _is_past(deadline) else rest)
+
+    def _reach(self, key: str, state: SiteState) -> None:
+        self.states[key] = furthest(self.states.get(key, state), state)
+
+    def _note(self, recording: Recording) -> None:
+        """Keep the rows of a recording, and which sites it has given a fault."""
+        for key, write in self._writes.items():
+            calls = [call for call in recording.fault_free.calls if call.repeats(write)]
+            if not calls:
+                self._reach(key, SiteState.NO_ACTION)
+            elif not any(call.is_write for call in calls):
+                self._reach(key, SiteState.READ)
+            for run in recording.runs_that_fail(write):
+                self._reach(key, SiteState.STOPPED if run.history.is_aborted else SiteState.FAULTED)
+        name, sites = self.result["name"], PathShortener(stable=self._context.session.options.stable)
+        rows = [
+            failure_part(row, sites, replay_line(name, row.plan, OPAQUE), action=self._action.name)
+            for row in rows_of(recording)
+        ]
+        if rows:
+            redactor = Redactor(self._settings().redact, [recording.fault_free.history], name)
+            merged = merge_rows([*map(redactor.scenario, merge_rows(rows)), *self._rows()])
+            self.result["rows"] = [row.model_dump_json() for row in merged]
+        meets_handler = any(run.meets_handler for run in recording.faulted)
+        self.is_suspect = meets_handler or any(row.has_leftovers for row in rows)
+        self.result["reason"] = next(iter(recording.errors), "")
+
+    def _rows(self) -> tuple[FailurePart, ...]:
+        return tuple(map(FailurePart.model_validate_json, self.result["rows"]))
+
+    def _judge(self, test: RepeatedTest, recording: Recording, inference: Inference, deadline: float) -> None:
+        result = self.result
         try:
-            campaign = _run_campaign(test, inference, session, deadline)
+            campaign = self._run_campaign(test, recording, inference, deadline)
         except SagaproofError as error:
             result["reason"] = error.what
-            return False
+            return
         if campaign.was_interrupted:
             raise KeyboardInterrupt
-        return _conclude(campaign, inference, session, result, helpers, runs=test.count)
+        report = self._context.session.report_of(campaign)
+        part = report.scenarios[0]
+        result["reason"], result["is_explored"] = _shortfall(campaign, part)
+        if not result["is_explored"]:
+            return
+        if inference.unrecorded:
+            result["reason"] = (
+                f"its time ran out, so {len(inference.unrecorded)} of its faults were not tried"
+            )
+        judged = {where.operation for (where, _), cell in campaign.cells.items() if cell.runs}
+        is_whole = not campaign.errors and not any(level.unfinished for level in campaign.levels)
+        for key, write in self._writes.items():
+            calls = (call for call in recording.fault_free.calls if call.repeats(write))
+            is_faulted = self.states.get(key) is SiteState.FAULTED
+            if is_faulted and (is_whole or not judged.isdisjoint(map(inference.operation_of, calls))):
+                self.states[key] = SiteState.EXPLORED
+        keep = f"sagaproof init --from-test {shlex.quote(self._nodeid)}"
+        if self._action.label:
+            keep += f" --action {shlex.quote(self._action.label)}"
+        problems = [_with_guesses(problem, part, inference, keep) for problem in part.problems]
+        problems = [_at_callers(problem, inference, self._context.helpers) for problem in problems]
+        part = self._publish(report, problems=tuple(problems), runs=result["runs"] + test.count)
+        self._summarize(part, inference)
+        result["warnings"] += [caveat.text for caveat in campaign.warnings if isinstance(caveat, Suspicion)]
 
-    inference, database_error = Inference(recording), recording.database_error
-    result["is_explored"] = explore(inference)
-    if not result["is_explored"] and inference.tables is not None and real_time.monotonic() < deadline:
-        database_error = result["reason"]
-        result["is_explored"] = explore(Inference(recording, with_database=False))
-    if database_error:
-        result["messages"].insert(0, f"gap: its database is left out, because {database_error}")
-        result["gaps"].append("database writes")
-    if result["is_explored"]:
-        return Obstacle.OUTSIDE_SAGA
-    return Obstacle.TIME if real_time.monotonic() > deadline else Obstacle.ERROR
+    def _run_campaign(
+        self, test: RepeatedTest, recording: Recording, inference: Inference, deadline: float
+    ) -> Campaign:
+        options = self._context.session.options
+        name = name_of_action(self._item.nodeid, self._action.label)
+        arguments = parse_arguments(inference.arguments(), inference.options(), name)
+        exploration = Exploration(body=test.body, **arguments)
+        settings = options.settings_for(exploration)
+        if deadline != float("inf"):
+            settings = replace(settings, seconds_max=max(deadline - real_time.monotonic(), 1.0))
+        # The runs need the fixtures of this process.
+        settings = replace(settings, executor="", workers=1)
+        world = WorldHandle(systems_of_test(exploration, options.project))
+        try:
+            # Only loopback may be reached, whatever the project allows its explored tests.
+            project = options.project.model_copy(update={"allow_hosts": (), "hosts": {}})
+            subject = subject_of_test(exploration, name, {}, world, project, runs=test)
+            assert isinstance(subject.host, HostedSaga)
+            subject.host.reuse(recording.entry)
+            # The recorded rows are shown instead. They have second attempts, and rest on no declaration.
+            return replace(run_campaign(subject, settings, options.selection, world=world), rows=[])
+        finally:
+            world.close()
+
+    def _summarize(self, part: ScenarioPart, inference: Inference) -> None:
+        result, new = self.result, new_problems(part)
+        result["problems"] = [problem.model_dump_json() for problem in new]
+        result["known"] = len(part.problems) - len(new)
+        result["accepted"] = list(inference.accepted_failures())
+        result["messages"] += map(str, [*notice_messages(part, verbose=True), *effect_warnings(part)])
+        result["gaps"] += [name for name in gap_names(part) if name != STOPPED_RUNS]  # each is named
+        for notice in part.notices:
+            if notice.kind == "note" and notice.subject in inference.names.values():
+                result["assumed"].append(notice.subject)
+            elif notice.kind == "note":
+                result["warnings"].append(notice.text)
+        result["trace"] = [] if part.replayed is None or new else replay_lines(part.replayed)
+
+    def _publish(self, report: Report, **fields: object) -> ScenarioPart:
+        session = self._context.session
+        part = report.scenarios[0].model_copy(update={**fields, "failures": self._rows()})
+        report = report.model_copy(update={"scenarios": (part,)})
+        for listener in session.listeners:
+            listener(report)
+        self.result["whole"] = as_json(report) if session.session_report.publisher.wants_report() else ""
+        return part
 
 
-def _run_campaign(
-    test: RepeatedTest, inference: Inference, session: PytestSession, deadline: float
-) -> Campaign:
-    options, nodeid = session.options, test.item.nodeid
-    arguments = parse_arguments(inference.arguments(), inference.options(), nodeid)
-    exploration = Exploration(body=test.body, **arguments)
-    settings = options.settings_for(exploration)
-    if deadline != float("inf"):
-        settings = replace(settings, seconds_max=max(deadline - real_time.monotonic(), 1.0))
-    # The runs need the fixtures of this process.
-    settings = replace(settings, executor="", workers=1)
-    world = WorldHandle(systems_of_test(exploration, options.project))
-    try:
-        # Only loopback may be reached, whatever the project allows its explored tests.
-        project = options.project.model_copy(update={"allow_hosts": (), "hosts": {}})
-        subject = subject_of_test(exploration, nodeid, {}, world, project, runs=test)
-        return run_campaign(subject, settings, options.selection, world=world)
-    finally:
-        world.close()
+def _is_past(deadline: float) -> bool:
+    return real_time.monotonic() > deadline
 
 
-def _conclude(
-    campaign: Campaign,
-    inference: Inference,
-    session: PytestSession,
-    result: TestResult,
-    helpers: Collection[Place],
-    *,
-    runs: int,
-) -> bool:
-    """Fill in the result and publish the report. Return whether any run with a fault was judged."""
-    report = session.report_of(campaign)
-    part = report.scenarios[0]
-    result["reason"] = next(iter((*part.errors, *part.incomplete)), "").partition("\n")[0]
+def _shortfall(campaign: Campaign, part: ScenarioPart) -> tuple[str, bool]:
+    """Return what has gone wrong in a campaign, if anything, and whether it has a verdict all the same."""
     if wrong := next((finding for finding in part.findings if not finding.plan), None):
         # The test passes, so the guesses are more likely to be wrong than the code.
-        result["reason"] = f"the inferred declarations do not fit its fault-free run: {wrong.says}"
-        return False
-    if part.replayed is None and not any(cell.runs for cell in campaign.cells.values()):
-        return False
-    if campaign.replayed is not None and campaign.replayed.is_aborted:
-        result["reason"] = "the run was stopped"
-        return False
-    if part.replayed is not None and part.errors:
-        return False
-    if inference.unrecorded:
-        result["reason"] = f"its time ran out, so {len(inference.unrecorded)} of its faults were not tried"
-    problems = tuple(_with_guesses(problem, part, inference, result["nodeid"]) for problem in part.problems)
-    problems = tuple(_at_callers(problem, inference, helpers) for problem in problems)
-    part = part.model_copy(update={"problems": problems, "runs": runs})
-    report = report.model_copy(update={"scenarios": (part,)})
-    new = new_problems(part)
-    result["problems"] = [problem.model_dump_json() for problem in new]
-    result["known"] = len(problems) - len(new)
-    result["accepted"] = list(inference.accepted_failures())
-    messages = notice_messages(part, verbose=True)
-    result["messages"] += map(str, messages)
-    result["gaps"] += [name for name in gap_names(part) if name != STOPPED_RUNS]  # each is named
-    result["warnings"] = [message.text for message in messages if message.kind == "warning"]
-    result["trace"] = [] if part.replayed is None or new else replay_lines(part.replayed)
-    result["whole"] = _publish(report, session)
-    return True
+        return f"the inferred declarations do not fit its fault-free run: {wrong.says}", False
+    # The first gap would ask to fix the exception that a test of a failure expects.
+    is_expected = campaign.baseline is not None and describe_exception(campaign.baseline)
+    gaps = part.incomplete[1:] if is_expected else part.incomplete
+    reason = next(iter((*part.errors, *gaps)), "").partition("\n")[0]
+    if campaign.replayed is None:
+        return reason, any(cell.runs for cell in campaign.cells.values())
+    if campaign.replayed.is_aborted:
+        return "the run was stopped", False
+    return reason, not part.errors
 
 
-def _with_guesses(problem: ProblemPart, part: ScenarioPart, inference: Inference, nodeid: str) -> ProblemPart:
+def _with_guesses(problem: ProblemPart, part: ScenarioPart, inference: Inference, keep: str) -> ProblemPart:
     failed = {injection.point.operation.partition(".")[0] for injection in Plan.parse(problem.plan)}
     assumed = [notice.text for notice in part.notices if notice.kind == "note" and notice.subject in failed]
     guesses = (*inference.guesses_behind(problem), *(text.partition(";")[0] for text in assumed[:1]))
-    keep = f"sagaproof init --from-test {shlex.quote(nodeid)}"
     return problem.model_copy(update={"guesses": guesses, "keep": keep})
 
 
@@ -221,9 +345,3 @@ def _at_callers(problem: ProblemPart, inference: Inference, helpers: Collection[
             update = {"file": PathShortener(stable=False).short(file), "line": line, "source": source}
         locations.append(location.model_copy(update=update))
     return problem.model_copy(update={"locations": tuple(locations)})
-
-
-def _publish(report: Report, session: PytestSession) -> str:
-    for listener in session.listeners:
-        listener(report)
-    return as_json(report) if session.session_report.publisher.wants_report() else ""

@@ -8,32 +8,33 @@ import sys
 import tempfile
 import warnings
 from collections.abc import Generator
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any, Final
 
 import pytest
 
-from sagaproof._api.pytest_compat import keeping_session
+from sagaproof._api.pytest_compat import has_own_fixtures, keeping_session
 from sagaproof._audit.call_sites import CallSites, Site, sites_of
-from sagaproof._audit.exploration import Explored, explore_test
-from sagaproof._audit.results import Obstacle, merge, no_results
+from sagaproof._audit.exploration import Context, replay_plan
+from sagaproof._audit.results import SiteState, add_site, merge, no_results
+from sagaproof._audit.rounds import Rounds
 from sagaproof._audit.summary import replay_summary, summary_lines
-from sagaproof._inference.repeated_test import RepeatedTest, containment_for
-from sagaproof._inference.write_watcher import WriteWatcher
+from sagaproof._inference.actions import functions_of
+from sagaproof._inference.repeated_test import containment_for
+from sagaproof._inference.write_watcher import SeenWrite, WriteWatcher
+from sagaproof._intercept.interceptors import intercepting
 from sagaproof._intercept.network_guard import LeakGuard
-from sagaproof._plugin.scan import watched_call
+from sagaproof._model.plan import Plan
+from sagaproof._plugin.scan import is_ordinary, watched_call
 from sagaproof._plugin.session import COMPLETED, session_of
 from sagaproof._printable import printable
 from sagaproof._report.formatting import plural
 from sagaproof._sandbox import real_time
+from sagaproof.errors import InternalError
 
 _KEY: Final = "sagaproof_audit"
 _SECONDS: Final = 300.0
-_SECONDS_OF_ONE_TEST: Final = 60.0
-_SHARE_OF_ONE_TEST: Final = 0.2
-"""A test that is not the last may take the longer of these: some seconds, or a part of the time."""
-
 _PROGRESS_S: Final = 5.0
 
 
@@ -45,8 +46,9 @@ class Audit:
         self._session = session_of(config)
         self._plan: str | None = config.getoption("saga_plan")
         self._results = no_results()
-        self._obstacles: dict[str, str] = {}
-        self._seen: frozenset[Site] = frozenset()
+        self._states: dict[str, SiteState] = {}
+        self._loaded: frozenset[str] = frozenset()
+        self._seen: list[SeenWrite] = []
         self._replayed: pytest.Function | None = None
         self._shared: str | None = getattr(config, "workerinput", {}).get(_KEY)
         is_shared = self._shared is not None and Path(self._shared).is_dir()  # not on another machine
@@ -56,7 +58,7 @@ class Audit:
         self._stack = ExitStack()
         config.add_cleanup(self._stack.close)
         self._containment = containment_for(config)
-        self._unfinished = Obstacle.FAILED_FIRST
+        self._unfinished = SiteState.FAILED_FIRST
         """Why the sites that no test was tried for are left, if the session ends now."""
         if self._plan is None:
             self._stack.enter_context(self._guard)
@@ -78,10 +80,31 @@ class Audit:
             return (yield)
         return (yield from watched_call(item, self._on_watched, self._on_error))
 
+    @pytest.hookimpl(wrapper=True, trylast=True)
+    def pytest_runtest_setup(self, item: pytest.Item) -> Generator[None, object, object]:
+        """Count the writes that the application makes for fixtures. They get no faults."""
+        __tracebackhide__ = True
+        if self._plan is not None or not is_ordinary(item) or not has_own_fixtures(item):
+            return (yield)
+        watcher = WriteWatcher(item)
+        with ExitStack() as stack:
+            with suppress(InternalError):  # the call of the test reports it
+                stack.enter_context(intercepting(watcher, on_conflict=stack.close))
+            stack.callback(lambda: self._count_fixtures([*watcher.of_fixtures, *watcher.of_application]))
+            return (yield)
+
+    pytest_runtest_teardown = pytest_runtest_setup
+
+    def _count_fixtures(self, writes: list[SeenWrite]) -> None:
+        for site in sites_of(writes):
+            add_site(self._results, site.key, self._text_of(site), SiteState.FIXTURE)
+
     def _on_watched(self, watcher: WriteWatcher) -> None:
-        self._seen = sites_of([write for write in watcher.of_application if write.callers])
-        self._results["watched"] += 1
-        self._results["unknown"] = sorted({*self._results["unknown"], *watcher.unknown_calls})
+        results, self._seen = self._results, watcher.of_application
+        results["watched"] += 1
+        results["assumed_writes"] = sorted({*results["assumed_writes"], *watcher.unknown_calls})
+        results["assumed_reads"] = sorted({*results["assumed_reads"], *watcher.assumed_reads})
+        self._count_fixtures(watcher.of_fixtures)
 
     def _on_error(self, text: str) -> None:
         self._results["errors"] = sorted({*self._results["errors"], f"tests were not watched: {text}"})
@@ -92,8 +115,9 @@ class Audit:
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         report = yield
         if call.when == "call" and self._seen and isinstance(item, pytest.Function):
-            self._sites.add(item, self._seen, has_passed=report.passed and not hasattr(report, "wasxfail"))
-            self._seen = frozenset()
+            writes, self._seen = self._seen, []
+            has_passed = report.passed and not hasattr(report, "wasxfail")
+            self._sites.add(item, sites_of(writes), functions_of(writes, self._loaded), has_passed=has_passed)
         return report
 
     # Exploring ------------------------------------------------------------------------------------------
@@ -102,63 +126,38 @@ class Audit:
     def pytest_runtestloop(self, session: pytest.Session) -> Generator[None, object, object]:
         if self._plan is not None and self._replayed is None:
             return (yield)
-        loaded = frozenset(sys.modules)
+        self._loaded = frozenset(sys.modules)
         with keeping_session(session):
             result = yield
         if self._config.option.collectonly:
             return result
-        self._unfinished = Obstacle.TIME
+        self._unfinished = SiteState.TIME
         # pytest filters warnings only around the tests that it runs itself.
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")
+            context = Context(self._session, self._containment, self._loaded, self._sites.helper_lines())
             if self._replayed is None:
-                self._explore_all(loaded)
+                self._explore_all(context)
             else:
-                test = RepeatedTest(self._replayed, self._containment)
-                self._add(explore_test(test, self._session, loaded, float("inf")))
+                replayed = replay_plan(self._replayed, context, Plan.parse(self._plan or ""))
+                self._results["actions"].append(replayed)
         return result
 
-    def _explore_all(self, loaded: frozenset[str]) -> None:
+    def _explore_all(self, context: Context) -> None:
         seconds = self._config.getoption("saga_seconds") or _SECONDS
-        end = real_time.monotonic() + seconds
-        seconds_of_one_test = max(_SECONDS_OF_ONE_TEST, seconds * _SHARE_OF_ONE_TEST)
-        candidates, helpers = self._sites.candidates(), self._sites.helper_lines()
-        for index, candidate in enumerate(candidates):
-            now = real_time.monotonic()
-            if now >= end:
-                break
-            taken = self._sites.take(candidate)
-            if not taken:
-                continue
-            self._show_progress(candidate.item.nodeid)
-            is_last = all(other.sites <= candidate.sites for other in candidates[index:])
-            deadline = end if is_last else min(end, now + seconds_of_one_test)
-            test = RepeatedTest(candidate.item, self._containment)
-            explored = explore_test(test, self._session, loaded, deadline, helpers)
-            keys = {key for key, obstacle in explored.sites.items() if not obstacle}
-            self._sites.give_back(site for site in taken if site.key not in keys)
-            explored.result["sites"] = sorted({site.key for site in taken})
-            self._obstacles |= dict.fromkeys(keys, "")
-            for site in taken:
-                # A test of a failure says less about a site than one that could not be explored.
-                if self._obstacles.get(site.key, Obstacle.ONLY_FAILURES) == Obstacle.ONLY_FAILURES:
-                    self._obstacles[site.key] = explored.sites.get(site.key, explored.obstacle)
-            self._add(explored)
+        rounds = Rounds(self._sites, context, seconds, self._results["actions"], self._show_progress)
+        self._states = rounds.states
+        rounds.run()
         self._show_progress("")
 
-    def _add(self, explored: Explored) -> None:
-        self._results["tests"].append(explored.result)
-        if explored.obstacle is Obstacle.INTERRUPTED:
-            raise KeyboardInterrupt
-
     def pytest_keyboard_interrupt(self) -> None:
-        self._unfinished = Obstacle.INTERRUPTED
+        self._unfinished = SiteState.INTERRUPTED
 
     def _show_progress(self, nodeid: str) -> None:
         """Rewrite one line on a terminal, and else print one every few seconds. An empty id ends it."""
         total = len({site.key for site in self._sites.all})
-        problems = sum(len(test["problems"]) for test in self._results["tests"])
-        explored = sum(not obstacle for obstacle in self._obstacles.values())
+        problems = sum(len(action["problems"]) for action in self._results["actions"])
+        explored = sum(state is SiteState.EXPLORED for state in self._states.values())
         line = f"audit: {explored} of {plural(total, 'call site')}, {problems} found; {nodeid}"
         terminal: Any = self._config.pluginmanager.get_plugin("terminalreporter")
         worker = getattr(self._config, "workerinput", {}).get("workerid")
@@ -197,20 +196,20 @@ class Audit:
     def pytest_sessionfinish(self, session: pytest.Session) -> Generator[None, object, object]:
         results = self._results
         for site in self._sites.all:
-            untried = self._unfinished if self._sites.has_candidate(site) else Obstacle.NO_PASSING_TEST
-            if site.key not in results["sites"] or untried is self._unfinished:
-                obstacle = self._obstacles.get(site.key, untried)
-                results["sites"][site.key] = {"text": self._text_of(site), "obstacle": obstacle}
+            untried = self._unfinished if self._sites.has_candidate(site) else SiteState.NO_PASSING_TEST
+            add_site(results, site.key, self._text_of(site), self._states.get(site.key, untried))
         results["blocked"] = sorted({*results["blocked"], *(leak.host for leak in self._guard.leaks)})
         for attempt in self._containment.late_attempts:
             results["errors"].append(f"gap: stopped an attempt to {attempt}, after its run had ended")
         if hasattr(self._config, "workeroutput"):
             self._config.workeroutput[_KEY] = json.dumps(results)
             return (yield)
-        for test in results["tests"]:
-            self._session.record_audited(test["nodeid"], test["whole"])
-        has_failed_replay = self._plan is not None and any(not test["trace"] for test in results["tests"])
-        has_problems = any(test["problems"] for test in results["tests"])
+        for action in results["actions"]:
+            self._session.record_audited(action["name"], action["whole"])
+        has_failed_replay = self._plan is not None and any(
+            not action["trace"] for action in results["actions"]
+        )
+        has_problems = any(action["problems"] for action in results["actions"])
         if has_problems and session.exitstatus in COMPLETED:
             session.exitstatus = pytest.ExitCode.TESTS_FAILED
         elif has_failed_replay and session.exitstatus in COMPLETED:
@@ -221,23 +220,23 @@ class Audit:
 
     def _is_without_verdict(self) -> bool:
         """Whether ordinary tests have run, and the audit could explore none of them."""
-        is_explored = any(test["is_explored"] for test in self._results["tests"])
+        is_explored = any(action["is_explored"] for action in self._results["actions"])
         return bool(self._results["watched"] or self._results["errors"]) and not is_explored
 
     def _text_of(self, site: Site) -> str:
         folder = self._config.invocation_params.dir
         places = (f"{os.path.relpath(file, folder)}:{line}" for file, line in reversed(site.places))
-        return f"{site.description} at {' < '.join(places)}"
+        return f"{site.description} at {' < '.join(places) or 'no line of the project'}"
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
-        tests = self._results["tests"]
+        actions = self._results["actions"]
         if hasattr(self._config, "workerinput") or self._config.option.collectonly:
             return
         width = self._session.width
         if self._plan is None:
             lines = list(summary_lines(self._results, width=width, verbose=self._config.option.verbose > 0))
         else:
-            lines = [line for test in tests for line in replay_summary(test, self._plan, width=width)]
+            lines = [line for action in actions for line in replay_summary(action, self._plan, width=width)]
         if lines:
             terminalreporter.section("sagaproof audit", sep="-")
         for line in lines:

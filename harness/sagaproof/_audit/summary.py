@@ -1,26 +1,30 @@
-"""The text of an audit: one ranked list of problems, and what was and was not explored."""
+"""The text of an audit: one ranked list of problems, the failure table, and what was and was not explored."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
+from math import ceil
 from typing import Final, NamedTuple
 
-from sagaproof._audit.results import Obstacle, Results, TestResult
+from sagaproof._audit.results import ActionResult, Results, SiteState
 from sagaproof._checks.mistakes import impact_order
-from sagaproof._plugin.scan import NOTHING_FOUND, unknown_lines
+from sagaproof._plugin.scan import NOTHING_FOUND
+from sagaproof._report.failure_table import importance, leftovers_text, row_lines
 from sagaproof._report.formatting import plural, shorten
-from sagaproof._report.schema import ProblemPart
+from sagaproof._report.schema import FailurePart, ProblemPart
 from sagaproof._report.text.card import details_hint, place_of, problem_card
 
 _REASON_MAX: Final = 200
 _ALSO_MAX: Final = 3
-_WARNINGS_MAX: Final = 3
+_ROWS_MAX: Final = 3
+_GAPS_MAX: Final = 3
+_SCREEN_LINES: Final = 24
 _ADVICE: Final[dict[str, str]] = {
-    Obstacle.OUTSIDE_SAGA: "; add a test for each (-v lists them)",
-    Obstacle.STOPPED: "; mock the calls that the gaps name",
-    Obstacle.TIME: "; raise it with --saga-seconds, or select fewer tests",
-    Obstacle.FAILED_FIRST: "; fix the test, or leave out -x and --maxfail",
+    SiteState.FAULTED: "; raise --saga-seconds",
+    SiteState.STOPPED: "; mock the calls that the gaps name",
+    SiteState.TIME: "; raise it with --saga-seconds, or select fewer tests",
+    SiteState.FAILED_FIRST: "; fix the test, or leave out -x and --maxfail",
 }
 
 
@@ -31,9 +35,9 @@ class Listed(NamedTuple):
     also: dict[str, ProblemPart]
 
 
-def ranked_problems(tests: Iterable[TestResult]) -> list[Listed]:
+def ranked_problems(actions: Iterable[ActionResult]) -> list[Listed]:
     """Return the problems of all tests, each once. Those that rest on a guess come last."""
-    problems = [ProblemPart.model_validate_json(text) for test in tests for text in test["problems"]]
+    problems = [ProblemPart.model_validate_json(text) for action in actions for text in action["problems"]]
     problems.sort(
         key=lambda problem: (
             bool(problem.guesses),
@@ -72,82 +76,122 @@ def _also_lines(also: dict[str, ProblemPart], *, verbose: bool) -> Iterator[str]
 
 
 def summary_lines(results: Results, *, width: int, verbose: bool) -> Iterator[str]:
-    """Yield the problems, a line for each test that could not be explored, and the totals."""
-    tests = sorted(results["tests"], key=lambda test: test["nodeid"])
+    """Yield the problems, the rows of the failure table, the gaps and assumptions, and the totals."""
+    actions = sorted(results["actions"], key=lambda action: action["name"])
     problems = []
-    for problem, also in ranked_problems(tests):
+    for problem, also in ranked_problems(actions):
         problems.append(problem)
         yield from problem_card(problem, width=width, verbose=verbose)
         yield from _also_lines(also, verbose=verbose)
         yield ""
     if problems and not verbose:
         yield details_hint(problems)
-    for test in tests:
-        yield from _test_lines(test, results, verbose=verbose)
-    if verbose:
-        for site in sorted(results["sites"].values(), key=lambda site: site["text"]):
-            yield f"{site['text']}: {site['obstacle'] or 'explored'}"
-    else:
-        yield from _condensed_messages(tests)
-    yield from results["errors"]
-    yield from unknown_lines(results["unknown"], verbose=verbose)
+    rows = [row for action in actions for row in _rows_of(action)]
+    rest = [*(_details if verbose else _condensed)(actions, results), *results["errors"]]
     if results["blocked"]:
         hosts = ", ".join(results["blocked"])
-        yield f"warning: connections to {hosts} were blocked; the audit reaches only loopback"
-    yield from _totals(results, problems)
+        rest.append(f"warning: connections to {hosts} were blocked; the audit reaches only loopback")
+    rest += _totals(results, problems, rows)
+    shown = rows if verbose else _main_rows(rows, _SCREEN_LINES - 1 - _height(rest, width), width)
+    if shown:
+        yield "Failure table" + (
+            "" if verbose else f", {len(shown)} of {plural(len(rows), 'row')}; all with -v"
+        )
+    for row in shown:
+        yield from row_lines(row)
+    yield from rest
 
 
-def replay_summary(test: TestResult, plan: str, *, width: int) -> Iterator[str]:
-    """Yield the problems of a replay, or else its trace."""
-    problems = ranked_problems([test])
+def _rows_of(action: ActionResult) -> list[FailurePart]:
+    return [FailurePart.model_validate_json(text) for text in action["rows"]]
+
+
+def _height(lines: Iterable[str], width: int) -> int:
+    return sum(ceil(len(line) / width) for line in lines)
+
+
+def _main_rows(rows: list[FailurePart], room: int, width: int) -> list[FailurePart]:
+    """Return the rows with leftovers that matter most: as many as fit, and at least one."""
+    by_call: dict[tuple[str, str], FailurePart] = {}
+    for row in sorted(rows, key=importance):
+        if row.has_leftovers:
+            by_call.setdefault((row.site, row.fails), row)
+    # The first row of another action says more than the second of this one.
+    firsts = {row.action: row for row in reversed(by_call.values())}
+    ranked = sorted(by_call.values(), key=lambda row: firsts[row.action] is not row)
+    shown: list[FailurePart] = []
+    for row in ranked[:_ROWS_MAX]:
+        room -= _height(row_lines(row), width)
+        if room >= 0 or not shown:
+            shown.append(row)
+    return shown
+
+
+def replay_summary(action: ActionResult, plan: str, *, width: int) -> Iterator[str]:
+    """Yield the problems of a replay, or else its trace. That of a row ends with the row."""
+    problems = ranked_problems([action])
     for problem, _ in problems:
         yield from problem_card(problem, width=width)
-    yield from test["trace"]
-    yield from _stopped_lines(test)
-    if problems or test["trace"]:
+    yield from action["trace"]
+    yield from _stopped_lines(action)
+    if action["is_explored"]:
         yield f"{plural(len(problems), 'problem')} in the replay of {plan or 'no fault'}"
+    elif action["trace"]:
+        for row in _rows_of(action):
+            yield from row_lines(row)
+        yield f"the replay of {plan} is an observation, and is not judged"
     else:
-        yield f"{test['nodeid']} cannot replay {plan!r}: {test['reason']}"
+        yield f"{action['name']} cannot replay {plan!r}: {action['reason']}"
 
 
-def _test_lines(test: TestResult, results: Results, *, verbose: bool) -> Iterator[str]:
-    # If another test has explored its call sites, nothing is lost.
-    has_cost = any(
-        results["sites"][key]["obstacle"] not in {"", Obstacle.ONLY_FAILURES} for key in test["sites"]
-    )
-    if test["reason"] and (verbose or has_cost or test["is_explored"]):
-        reason = test["reason"] if verbose else shorten(test["reason"], _REASON_MAX)
-        yield f"gap: {test['nodeid']}: {reason}"
-    elif verbose:
-        yield f"{test['nodeid']}: {plural(test['runs'], 'run')}, {plural(len(test['problems']), 'problem')}"
-    yield from _stopped_lines(test)
-    if verbose:
-        yield from (f"  warning: {text}" for text in test["accepted"])
-        yield from (f"  {message}" for message in test["messages"])
+def _details(actions: list[ActionResult], results: Results) -> Iterator[str]:
+    for action in actions:
+        found = f"{plural(action['runs'], 'run')}, {plural(len(action['problems']), 'problem')}"
+        yield (
+            f"gap: {action['name']}: {action['reason']}" if action["reason"] else f"{action['name']}: {found}"
+        )
+        yield from _stopped_lines(action)
+        yield from (f"  warning: {text}" for text in action["accepted"])
+        yield from (f"  {message}" for message in action["messages"])
+    for site in sorted(results["sites"].values(), key=lambda site: site["text"]):
+        yield f"{site['text']}: {site['state']}"
+    for kind, calls in (("writes", results["assumed_writes"]), ("reads", results["assumed_reads"])):
+        if calls:
+            yield f"assumed to be {kind}: {', '.join(calls)}"
 
 
-def _stopped_lines(test: TestResult) -> Iterator[str]:
-    for attempt in test["stopped"]:
-        yield f"gap: {test['nodeid']}: stopped an attempt to {attempt}; what would follow it is not judged"
+def _stopped_lines(action: ActionResult) -> Iterator[str]:
+    for attempt in action["stopped"]:
+        yield f"gap: {action['name']}: stopped an attempt to {attempt}; what would follow it is not judged"
 
 
-def _condensed_messages(tests: list[TestResult]) -> Iterator[str]:
-    """Yield the gaps and warnings of all tests in a few lines, because most tests of a project share them."""
-    gaps = Counter(name for test in tests for name in set(test["gaps"]))
-    for name, count in sorted(gaps.items()):
-        yield f"gap: {name}, in {plural(count, 'test')}; see -v"
-    accepted = {text.partition(" ")[0].partition("=")[0] for test in tests for text in test["accepted"]}
-    if accepted:
-        operations = plural(len(accepted), "operation")
-        yield f"warning: the code seems to accept failures of {operations} on purpose; see -v"
-    warnings = Counter(text for test in tests for text in test["warnings"])
-    for text, _ in warnings.most_common(_WARNINGS_MAX):
-        yield f"warning: {text}"
-    if len(warnings) > _WARNINGS_MAX:
-        yield f"{plural(len(warnings) - _WARNINGS_MAX, 'more warning')} with -v"
+def _condensed(actions: list[ActionResult], results: Results) -> Iterator[str]:
+    """Yield the gaps, warnings and assumptions in a few lines, because most tests of a project share them."""
+    messages = [line for action in actions for line in _stopped_lines(action)]
+    for action in actions:
+        # If another test has explored its call sites, nothing is lost.
+        has_cost = any(results["sites"][key]["state"] != SiteState.EXPLORED for key in action["sites"])
+        if action["reason"] and (has_cost or action["is_explored"]):
+            messages.append(f"gap: {action['name']}: {shorten(action['reason'], _REASON_MAX)}")
+    gaps = Counter(name for action in actions for name in set(action["gaps"]))
+    messages += [f"gap: {name}, in {plural(count, 'test')}; see -v" for name, count in sorted(gaps.items())]
+    warnings = Counter(text for action in actions for text in action["warnings"])
+    messages += [f"warning: {text}" for text, _ in warnings.most_common()]
+    yield from messages[:_GAPS_MAX]
+    if len(messages) > _GAPS_MAX:
+        yield f"gaps and warnings: {len(messages) - _GAPS_MAX} more with -v"
+    accepted = {text.partition(" ")[0].partition("=")[0] for one in actions for text in one["accepted"]}
+    assumptions: dict[str, Collection[str]] = {
+        "write": results["assumed_writes"],
+        "read": results["assumed_reads"],
+        "exception type": {service for action in actions for service in action["assumed"]},
+        "accepted failure": accepted,
+    }
+    if counts := [plural(len(names), noun) for noun, names in assumptions.items() if names]:
+        yield f"assumed: {', '.join(counts)}; see -v"
 
 
-def _totals(results: Results, problems: list[ProblemPart]) -> Iterator[str]:
+def _totals(results: Results, problems: list[ProblemPart], rows: list[FailurePart]) -> Iterator[str]:
     sites = results["sites"].values()
     if not sites and results["errors"]:
         yield f"No call site was found ({results['watched']} watched)."
@@ -159,11 +203,16 @@ def _totals(results: Results, problems: list[ProblemPart]) -> Iterator[str]:
     found = plural(len(problems), "problem")
     if guessed := sum(bool(problem.guesses) for problem in problems):
         found += f", of which {guessed} {'rests' if guessed == 1 else 'rest'} on a guess"
-    if known := sum(test["known"] for test in results["tests"]):
+    if known := sum(action["known"] for action in results["actions"]):
         found += f"; {known} more in the baseline"
+    if leftovers := leftovers_text(rows):
+        found += f"; {leftovers}"
     yield found
-    obstacles = Counter(site["obstacle"] for site in sites)
-    explored, runs = obstacles.pop("", 0), sum(test["runs"] for test in results["tests"])
+    obstacles = Counter(site["state"] for site in sites)
+    explored, runs = (
+        obstacles.pop(SiteState.EXPLORED, 0),
+        sum(action["runs"] for action in results["actions"]),
+    )
     done = f"{plural(explored, 'call site')} explored in {plural(runs, 'run')}"
     lost = (
         f", without those of {plural(results['lost_workers'], 'lost worker')}"

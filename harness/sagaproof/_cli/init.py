@@ -34,6 +34,14 @@ def init_command(
             show_default=False,
         ),
     ] = None,
+    action: Annotated[
+        str,
+        typer.Option(
+            metavar="NAME",
+            help="With --from-test, explore this call of the test, as the audit prints it.",
+            show_default=False,
+        ),
+    ] = "",
     saga: Annotated[
         str,
         typer.Option(
@@ -51,22 +59,24 @@ def init_command(
     try:
         if not folder.is_dir():
             raise UsageError(f"there is no folder {folder}", advice="Create it, or name another one.")
+        if action and from_test is None:
+            raise UsageError("--action requires a test", advice="Add --from-test.")
         if from_test is None:
             _init(folder, saga, force=force, dry_run=dry_run)
         elif saga:
             raise UsageError("--from-test and --saga cannot be combined", advice="Remove one of them.")
         else:
-            _init_from_test(folder, from_test, force=force, dry_run=dry_run)
+            _init_from_test(folder, from_test, action, force=force, dry_run=dry_run)
     except SagaproofError as error:
         echo(f"error: {error}", err=True)
         raise CommandExit(USAGE_ERROR) from error
 
 
-def _init_from_test(folder: Path, nodeid: str, *, force: bool, dry_run: bool) -> None:
+def _init_from_test(folder: Path, nodeid: str, action: str, *, force: bool, dry_run: bool) -> None:
     from sagaproof._scaffold.from_test import record_test, verify_test  # noqa: PLC0415
 
     root = folder.resolve()
-    test = record_test(root, nodeid, force=force)
+    test = record_test(root, nodeid, action, force=force)
     file = Path(os.path.relpath(test.path, root)).as_posix()
     if test.source is None:
         echo(f"kept     {file} (--force replaces it)")

@@ -12,6 +12,7 @@ import inspect
 import traceback
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
+from functools import partial
 from itertools import pairwise
 from types import FunctionType
 from typing import Any, Protocol
@@ -194,6 +195,16 @@ class HostedSaga(HostedTest):
         self._is_constant = isinstance(saga, FunctionType) and _returns_one_constant(saga)
         self._outcome: Callable[[], Any] | None = None
         self._usual_status: object = None
+        self._is_call_chosen = self._is_discovered = False
+
+    def choose_call(self, number: int) -> None:
+        """Explore this call of the saga, counted from 1."""
+        self._entry.number, self._is_call_chosen = number, True
+
+    def reuse(self, entry: EntryPoint) -> None:
+        """Take over what another host of this test has just discovered, which saves a run."""
+        if entry.saga is self._entry.saga:
+            self._entry, self._is_discovered = entry, True
 
     @property
     def address(self) -> tuple[str, int] | None:
@@ -209,7 +220,8 @@ class HostedSaga(HostedTest):
             # As in the explored runs, since the test may assert on what its handlers have done.
             await self.world.gate.actor.events.drain()
 
-        self._run_test(lambda args, kwargs: self._call_body(entry.discovering(deliver_events), args, kwargs))
+        if not self._is_discovered:
+            self._run_test(partial(self._call_body, entry.discovering(deliver_events)))
         self._has_passed = True
         self.driver.asynchronous = entry.is_async
         if not entry.calls:
@@ -218,15 +230,20 @@ class HostedSaga(HostedTest):
                 f"the test never calls the saga {entry.name}{seen}",
                 advice="Name a function that the test body calls, or a route that its test client requests.",
             )
+        if entry.calls < entry.number:
+            raise UsageError(
+                f"saga_call={entry.number}, but the test's last call of {entry.name} is number {entry.calls}",
+                advice="Count the calls from 1.",
+            )
         if self._claimed_arguments and entry.is_request:
             raise UsageError(
                 f"claim= takes the argument {self._claimed_arguments[0]!r}, but the saga is a request",
                 advice="Let it take the response.",
             )
-        if entry.calls > 1:
+        if entry.calls > 1 and not self._is_call_chosen:
             self.notes.setdefault(
                 f"the test calls {entry.name} {entry.calls} times and only the first call was explored; "
-                "to explore them together, pass a function that makes all of them as saga="
+                "choose another with saga_call=, or pass a function that makes all of them as saga="
             )
 
     def claim(self, result: Any) -> object:

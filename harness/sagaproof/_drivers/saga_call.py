@@ -9,6 +9,7 @@ import sys
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
+from itertools import count
 from types import FrameType, FunctionType
 from typing import Any, Final, Protocol
 from unittest import mock
@@ -82,8 +83,13 @@ def _hides_coroutine(function: FunctionType) -> bool:
     return not inspect.iscoroutinefunction(function) and inspect.iscoroutinefunction(inspect.unwrap(function))
 
 
+def is_recursive(original: Callable[..., Any]) -> bool:
+    """Whether a hooked function is running already. Such a call is part of the outer one."""
+    return any(frame.f_code is original.__code__ for frame in frames_of(inspect.currentframe()))
+
+
 class EntryPoint:
-    """The first call of the saga in a test body.
+    """One call of the saga in a test body. `number` says which, counted from 1.
 
     A handler's outcome is the response, and its work may go on after it returns. For a handler, the saga is
     therefore the whole request of the test client. `discovering` finds out which request that is.
@@ -94,16 +100,17 @@ class EntryPoint:
     def __init__(self, saga: FunctionType | Route, *, may_be_handler: bool = True) -> None:
         self.name = str(saga) if isinstance(saga, Route) else saga.__qualname__
         self.is_async = inspect.iscoroutinefunction(saga)
+        self.number = 1
         self.calls = 0
         self.address: tuple[str, int] | None = None
         self.status: int | None = None
         self.arguments: dict[str, Any] = {}
         """The arguments of the current call of a function, by name."""
         self.seen_requests: list[str] = []
-        self._saga = saga
+        self.saga = saga
         self._may_be_handler = may_be_handler
         self._request: int | None = None
-        self._is_block = False
+        self.is_block = False
 
     @property
     def is_request(self) -> bool:
@@ -113,11 +120,11 @@ class EntryPoint:
     @contextmanager
     def discovering(self, settle: Settle | None = None) -> Iterator[None]:
         """Watch a plain run of the test body. `settle` does what a run does when the saga returns."""
-        saga, requests = self._saga, _Requests()
+        saga, requests = self.saga, _Requests()
 
         def found(*, as_request: bool) -> None:
             self.calls += 1
-            if self.calls == 1 and as_request and self._may_be_handler:
+            if self.calls == self.number and as_request and self._may_be_handler:
                 self._request, self.is_async, self.address = (
                     requests.index,
                     requests.is_async,
@@ -133,11 +140,11 @@ class EntryPoint:
         def on_call(original: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
             assert isinstance(saga, FunctionType)
             caller = sys._getframe(1)  # noqa: SLF001  # documented
-            if any(frame.f_code is original.__code__ for frame in frames_of(caller)):
-                return original(*args, **kwargs)  # a recursive call is part of the first
+            if is_recursive(original):
+                return original(*args, **kwargs)
             found(as_request=requests.is_open and called_by_framework(caller, saga))
             result = original(*args, **kwargs)
-            if self.calls == 1 and not self.is_request:
+            if self.calls == self.number and not self.is_request:
                 self._watch_for_block(stack, self._manager_of(args, result))
                 return _then(result, settle, is_async=self.is_async)
             return result
@@ -156,28 +163,27 @@ class EntryPoint:
 
     def _watch_for_block(self, stack: ExitStack, manager: object) -> None:
         def on_exit(original: Callable[..., Any], left: object, *exc_info: object) -> Any:
-            self._is_block |= left is manager
+            self.is_block |= left is manager
             return original(left, *exc_info)
 
-        if (method := method_of(manager, "__exit__")) is not None and method is not self._saga:
+        if (method := method_of(manager, "__exit__")) is not None and method is not self.saga:
             stack.enter_context(hooked(method, on_exit))
 
     @contextmanager
     def entering(self, runs: _Runs) -> Iterator[None]:
-        """Hand the first call of the saga to `runs`."""
-        is_pending = [True]
+        """Hand the call of the saga to `runs`."""
+        numbers = count(1)
 
         def on_call(original: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
             if self.is_request:
                 runs.adopt_thread()
-            elif is_pending:
-                is_pending.clear()
+            elif not is_recursive(original) and next(numbers) == self.number:
                 call = partial(original, *args, **kwargs)
                 with suppress(TypeError, ValueError):  # the call itself reports wrong arguments
                     bound = inspect.signature(original).bind(*args, **kwargs)
                     bound.apply_defaults()
                     self.arguments = bound.arguments
-                if self._is_block:
+                if self.is_block:
                     return WithBlock(stack, partial(self._manager_of, args)).begin(runs.enter, call)
                 return (runs.enter_async if self.is_async else runs.enter)(call)
             return original(*args, **kwargs)
@@ -192,8 +198,8 @@ class EntryPoint:
         with ExitStack() as stack:
             if self.is_request:
                 stack.enter_context(watching_test_clients(requests.send, requests.send_async))
-            if isinstance(self._saga, FunctionType):
-                stack.enter_context(hooked(self._saga, on_call))
+            if isinstance(self.saga, FunctionType):
+                stack.enter_context(hooked(self.saga, on_call))
             yield
 
     def _request_sync(self, runs: _Runs, client: Any, send: partial[Any]) -> Any:

@@ -38,15 +38,25 @@ class ServiceGuess:
     canned: bool = False
     errors: dict[str, list[str]] = field(default_factory=dict)
     """What other tests have shown about the failures of its mocked functions."""
+    id_words: set[str] = field(default_factory=set)
+    """The path segments that may be ids although they look like words."""
 
     def route_of(self, call: Call) -> str | None:
         """Return the declared write, undo or read that a call matches."""
         undos = [str(guess.options["undo"]) for guess in self.writes.values() if "undo" in guess.options]
         method = call.request.target.method
+        # `/orders/{order_id}` also matches `/orders/cancel`, which is a route of its own.
+        names = set(call.route.split("/")) - self.id_words
         for route in sorted([*self.writes, *undos, *self.reads], key=lambda route: route.count("{")):
-            if Route.parse(route).match(method, call.path) is not None:
+            parameters = Route.parse(route).match(method, call.path)
+            if parameters is not None and names.isdisjoint(parameters.values()):
                 return route
         return None
+
+    def adopt(self, route: str, call: Call) -> str:
+        """Note that a call has this route, whatever its ids look like, and return the route."""
+        self.id_words.update((Route.parse(route).match(call.request.target.method, call.path) or {}).values())
+        return route
 
     def write_of(self, call: Call) -> WriteGuess | None:
         """Return the declared write that a call matches."""

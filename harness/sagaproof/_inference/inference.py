@@ -11,11 +11,14 @@ from sagaproof._checks.mistakes import Mistake
 from sagaproof._inference.accepted import COMMIT, guess_accepted, unrecorded_faults
 from sagaproof._inference.guesses import unique_name
 from sagaproof._inference.outcomes import guess_claim
-from sagaproof._inference.recording import Call, Recording
+from sagaproof._inference.recorded_rows import RecordedConsequences, shortest_plan
+from sagaproof._inference.recording import APPLIED_ERROR, ERROR_PAGE, REFUSED, Call, Recording, Run
 from sagaproof._inference.repeats import accepted_repeats
 from sagaproof._inference.services import guess_services
+from sagaproof._inference.write_watcher import is_guessed_write
 from sagaproof._intercept.databases.declaration import database
 from sagaproof._model.claim import Claim
+from sagaproof._model.plan import Plan
 from sagaproof._report.schema import ProblemPart
 from sagaproof._wire.endpoints import READ, endpoints_of
 
@@ -41,10 +44,12 @@ class Inference:
     """The declarations inferred from a recording. `services` and `names` are keyed by address.
 
     `tables` are the business tables, or None if no database is declared. `at_least_once` has the operations
-    that may be repeated. Like `best_effort` and `exclude`, it maps each to the reason.
+    that may be repeated. Like `best_effort` and `exclude`, it maps each to the reason. `families`
+    adds the faults beyond level basic that meet a handler.
     """
 
     def __init__(self, recording: Recording, *, with_database: bool = True) -> None:
+        self._recording = recording
         self.saga = recording.saga
         self.services = guess_services(recording)
         self.names: dict[str, str] = {}
@@ -60,14 +65,18 @@ class Inference:
             for endpoint in reversed(list(endpoints_of(service)))  # a write comes before its own undo
         }
         self.claim = guess_claim(recording)
-        self.best_effort, self.exclude = guess_accepted(recording, self.claim, self._operation_of)
-        self.unrecorded = unrecorded_faults(recording, self._operation_of)
+        self.best_effort, self.exclude = guess_accepted(recording, self.claim, self.operation_of)
+        self.unrecorded = unrecorded_faults(recording, self.operation_of)
         self.exclude |= dict.fromkeys(sorted(self.unrecorded), "left out when the time ran out")
         self.at_least_once = {
-            self._operation_of(call): reason
+            self.operation_of(call): reason
             for call, reason in accepted_repeats(recording)
             if self.services[call.address].can_be_duplicated(call)
         }
+        handled = {run.fault for run in recording.faulted if run.meets_handler}
+        self.families = [f"+{name}" for name in (REFUSED, ERROR_PAGE, APPLIED_ERROR) if name in handled]
+        calls = (call for run in (recording.fault_free, *recording.faulted) for call in run.calls)
+        self._guessed = {self.operation_of(call) for call in calls if is_guessed_write(call.request.target)}
         self.tables: list[str] | None = None
         if with_database and recording.fault_free.commits:
             # Rows that were committed earlier may well be meant to stay, and only the user knows.
@@ -75,20 +84,50 @@ class Inference:
         else:
             self.exclude = {cell: why for cell, why in self.exclude.items() if not cell.startswith(COMMIT)}
 
-    def _operation_of(self, call: Call) -> str:
+    def operation_of(self, call: Call) -> str:
+        """Return the name that a recorded call has under these declarations."""
         route = self.services[call.address].route_of(call) or ""
         return self._operations.get((call.address, route), f"{self.names[call.address]}.{READ}")
+
+    def leftovers(self) -> dict[Plan, list[str]]:
+        """Return the value of `no_leftovers=` that forbids each row which one fault leads to."""
+        plans: dict[tuple[object, tuple[str, ...]], Plan] = {}
+        for run in self._recording.faulted:
+            if not run.fault or run.history.is_aborted or (run.failed_call is None and self.tables is None):
+                continue
+            consequences = RecordedConsequences(run, self._recording.fault_free)
+            calls = map(consequences.call_of, consequences.stays)
+            names = dict.fromkeys(COMMIT if call is None else self.operation_of(call) for call in calls)
+            if self.tables is None:
+                names.pop(COMMIT, None)
+            row = consequences.row()
+            # A run that depends on an assumed exception cannot fail a test.
+            if names and row is not None and row.state != "completed" and not row.is_doubtful:
+                plans.setdefault((run.history.plan[0].point, tuple(names)), self._plan_of(run))
+        return {plan: list(writes) for (_, writes), plan in plans.items()}
+
+    def _plan_of(self, run: Run) -> Plan:
+        """Return the plan of a recorded run with one fault, in the names of these declarations."""
+        [injection], failed = shortest_plan(run.history), run.failed_call
+        if failed is not None:
+            operation = self.operation_of(failed)
+            earlier = [call for call in run.calls[: run.failed_index] if call.address == failed.address]
+            same = {call.point[:2] for call in (*earlier, failed) if self.operation_of(call) == operation}
+            injection = injection._replace(point=failed.point._replace(operation=operation, n=len(same)))
+        return Plan.of(injection)
 
     def arguments(self) -> dict[str, Any]:
         """Return the arguments of `explore` that are no options of the campaign."""
         claim = None if self.claim is None else self.claim.function()
         databases = [] if self.tables is None else [database(business=self.tables)]
-        return {"saga": self.saga.value, "systems": [*self._declared.values(), *databases], "claim": claim}
+        systems = [*self._declared.values(), *databases]
+        return {"saga": self.saga.value, "saga_call": self.saga.number, "systems": systems, "claim": claim}
 
     def options(self) -> dict[str, Any]:
         """Return the options of the campaign."""
         return {
             "level": "basic",
+            "families": self.families or None,
             "best_effort": list(self.best_effort) or None,
             "exclude": self.exclude or None,
             "delivery": dict.fromkeys(self.at_least_once, "at-least-once") or None,
@@ -112,6 +151,8 @@ class Inference:
         """Yield what was not observed, and would make a problem a false alarm if it were wrong."""
         named = {location.operation for location in problem.locations}
         named.update(f"{problem.title} {problem.example.says}".replace(",", " ").split())
+        involved = named | {injection.point.operation for injection in Plan.parse(problem.plan)}
+        yield from (f"{operation} writes to another system" for operation in sorted(self._guessed & involved))
         for address, service in self.services.items():
             for route, write in service.writes.items():
                 operation = self._operations[address, route]

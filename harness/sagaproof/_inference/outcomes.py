@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import inspect
 import re
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from enum import Enum
+from http import HTTPStatus
 from typing import Any, Final, NamedTuple
 
+from sagaproof._drivers.reported_outcome import is_result
 from sagaproof._inference.recording import OUTAGE, REJECTION, Recording, Run
 from sagaproof._inference.write_watcher import is_secret
 from sagaproof._model.claim import Claim
@@ -15,6 +18,11 @@ from sagaproof._wire.suggestions import quoted
 
 _STATUS_FIELDS: Final = ("status", "state", "outcome", "ok", "success", "succeeded", "result", "error")
 _STATUS_WORD: Final = re.compile(r"[A-Za-z][A-Za-z_ -]{0,23}")
+_CODES: Final = {
+    "result.status_code": "status",
+    "result.exit_code": "exit code",
+    "isinstance(result, SystemExit) and (result.code or 0)": "exit code",
+}
 
 
 class ClaimGuess(NamedTuple):
@@ -44,6 +52,50 @@ def looks_successful(run: Run, claim: ClaimGuess | None) -> bool:
     if type(code) is int and code >= 400:
         return False
     return claim is None or _evaluate(claim.expression, run.returned[0]) is True
+
+
+def describe_result(result: Any, usual: list[Any]) -> str:
+    """Describe a return value without its data. `usual` has that of the fault-free run, unless it raised."""
+    text = _summary(result)
+    if not usual or text != _summary(usual[0]):
+        return text
+    fields, usual_fields = _short_fields(result), _short_fields(usual[0])
+    changed = [f"{name}={value}" for name, value in fields.items() if usual_fields.get(name) != value]
+    return f"{text} with {', '.join(changed[:2])}" if changed else f"{text}, as without the failure"
+
+
+def _summary(result: Any) -> str:
+    for expression, label in _CODES.items():
+        if type(code := _evaluate(expression, result)) in {int, HTTPStatus}:
+            return f"{label} {code:d}"
+    kind = type(result)
+    if issubclass(kind, BaseException) and is_result(result):
+        return f"raises {kind.__name__}"
+    return f"returns {_literal(result) or f'<{kind.__name__}>'}"
+
+
+def _short_fields(result: Any) -> dict[str, str]:
+    """Return the parts of a result or of its JSON body. Of those that may be data, only the type is given."""
+    if type(_evaluate("result.status_code", result)) is int:
+        result = _evaluate("result.json() if callable(result.json) else result.json", result)
+    if isinstance(result, tuple):
+        result = {f"[{index}]": value for index, value in enumerate(result)}
+    elif isinstance(result, list):
+        return {"length": str(len(result))}
+    elif not isinstance(result, dict):
+        result = {name: inspect.getattr_static(result, name, None) for name in _STATUS_FIELDS}
+    return {str(name): _literal(value) or f"<{type(value).__name__}>" for name, value in result.items()}
+
+
+def _literal(value: Any) -> str:
+    """Return the text of a value that may be a status, and cannot be a credential or a random id."""
+    if isinstance(value, Enum):
+        return value.name
+    if type(value) is str and _STATUS_WORD.fullmatch(value) and not is_secret(value):
+        return quoted(value)
+    is_empty = type(value) in {str, list, tuple, dict} and not value
+    is_small = type(value) in {bool, int} and abs(value) < 1000
+    return repr(value) if value is None or is_empty or is_small else ""
 
 
 def guess_claim(recording: Recording) -> ClaimGuess | None:

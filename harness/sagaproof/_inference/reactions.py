@@ -18,7 +18,8 @@ from enum import Enum
 from types import CodeType, FrameType
 from typing import Any, Final, TypeAlias
 
-from sagaproof._model.fault import Fault
+from sagaproof._model.fault import ERROR_PAGE, Fault
+from sagaproof._sandbox.call_sites import is_in_foreign_module
 from sagaproof._sandbox.patching import Patches
 from sagaproof._wire.suggestions import quoted
 
@@ -35,7 +36,8 @@ def _shows_failure(value: object, fault: Fault, depth: int = _DEPTH_MAX) -> bool
     kind = type(value)
     if issubclass(kind, int | str | bytes):
         text = value.decode(errors="replace") if type(value) is bytes else value
-        return (kind is int and value == fault.status) or (type(text) is str and fault.meaning in text)
+        message = f"<title>{fault.status} " if fault.family == ERROR_PAGE else fault.meaning
+        return (kind is int and value == fault.status) or (type(text) is str and message in text)
     if not depth or callable(value) or inspect.ismodule(value):
         return False
     return any(_shows_failure(part, fault, depth - 1) for part in gc.get_referents(value))
@@ -58,13 +60,15 @@ def states_of(arguments: Mapping[str, object]) -> frozenset[str]:
 class Reactions:
     """Traces the lines of the application in each run. `usual` are those of the fault-free run.
 
-    `passed_to` names what was given a failed response in the latest run.
+    `passed_to` names what was given a failed response in the latest run. It `may_catch` if an exception has
+    passed through a function with a `try` or a `with`.
     """
 
     def __init__(self, is_application: Callable[[FrameType], bool]) -> None:
         self.usual: frozenset[Place] = frozenset()
         self.seen: set[Place] = set()
         self.passed_to = ""
+        self.may_catch = False
         self._is_application = is_application
         self._fault: Fault | None = None
         self._recent: set[Place] = set()
@@ -104,7 +108,7 @@ class Reactions:
     @contextmanager
     def watching(self) -> Iterator[None]:
         """Trace the calling thread, and watch the log."""
-        self.seen, self.passed_to = set(), ""
+        self.seen, self.passed_to, self.may_catch = set(), "", False
         self._fault, self._recent, self._kept = None, set(), set()
         previous, patches = sys.gettrace(), Patches()
         patches.wrap(logging.Logger, "handle", self._handle)
@@ -117,6 +121,10 @@ class Reactions:
             sys.settrace(previous)
             patches.restore()
 
+    def stop(self) -> None:
+        """Ignore the rest of the run."""
+        self._is_watching = False
+
     def adopt_thread(self) -> None:
         """Trace the calling thread too, in which a web framework runs the handler."""
         if self._is_watching:
@@ -126,12 +134,16 @@ class Reactions:
         if not self._is_watching:
             sys.settrace(None)  # an adopted thread outlives the run
             return None
+        if is_in_foreign_module(frame):
+            return None
         code = frame.f_code
         if code not in self._verdicts:
             self._verdicts[code] = self._is_application(frame)
         return self._trace_line if self._verdicts[code] else None
 
     def _trace_line(self, frame: FrameType, event: str, argument: Any) -> Any:
+        if not self._is_watching:
+            return None
         if event == "line":
             place = (frame.f_code.co_filename, frame.f_lineno)
             self.seen.add(place)
@@ -139,6 +151,7 @@ class Reactions:
         elif event == "exception" and not issubclass(argument[0], _ENDS_OF_ITERATION):
             # What was done before an exception was raised only prepared it.
             self._recent = set()
+            self.may_catch |= bool(frame.f_code.co_exceptiontable)
         return self._trace_line
 
     def _handle(self, original: Callable[..., Any], logger: logging.Logger, record: logging.LogRecord) -> Any:

@@ -8,15 +8,17 @@ from functools import partial
 from typing import Any, Final
 
 from sagaproof._drivers.existing_test import HostedSaga, described, failure_of, not_repeatable
+from sagaproof._drivers.saga_call import EntryPoint
+from sagaproof._inference.actions import Action
 from sagaproof._inference.reactions import Reactions, states_of
-from sagaproof._inference.recording import REJECTION, Run
+from sagaproof._inference.recording import REJECTION, Repetition, Run
 from sagaproof._inference.repeated_test import RepeatedTest
-from sagaproof._inference.saga_choice import Saga
 from sagaproof._inference.undeclared import UndeclaredServices
 from sagaproof._inference.write_watcher import WriteWatcher
 from sagaproof._intercept.databases.declaration import database
 from sagaproof._intercept.databases.system import Database
 from sagaproof._intercept.dispatcher import Dispatcher
+from sagaproof._intercept.mocks.sequences import rewindable_responses
 from sagaproof._intercept.network_guard import LeakGuard
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Called
@@ -28,6 +30,7 @@ from sagaproof._model.point import Phase, Point
 from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner
 from sagaproof._sandbox.asyncio_compat import require_asyncio_loop, running_loop
+from sagaproof._search.consequences import first_attempt
 from sagaproof.errors import SagaproofError
 
 ATTEMPTS: Final = 25
@@ -37,13 +40,17 @@ ATTEMPTS: Final = 25
 class RecordedRuns:
     """The runner of a saga without declarations, and the observer of its runs."""
 
-    def __init__(self, test: RepeatedTest, saga: Saga, watcher: WriteWatcher) -> None:
-        self._watcher = watcher
-        self._reactions = Reactions(watcher.is_application)
-        self.host = _Host(test, saga, self._keep_result, self._reactions)
+    def __init__(self, test: RepeatedTest, action: Action) -> None:
+        self._watcher = WriteWatcher(test.item)
+        self._reactions = Reactions(self._watcher.is_application)
+        self.host = _Host(test, action, self._keep_result, self._reactions)
+        self.errors: list[str] = []
+        self._was_repeated = False
+        self._rewind: Callable[[], None] = lambda: None
+        self._first: Callable[..., Run] | None = None
+        """Makes the `Run` of the first attempt, once that has ended."""
         self._results: list[Any] = []
         self._earlier_states: frozenset[str] = frozenset()
-        self._states: frozenset[str] = frozenset()
 
     @contextmanager
     def started(self, *, with_database: bool) -> Iterator[None]:
@@ -72,43 +79,77 @@ class RecordedRuns:
         """Make a run."""
         return self._recorded(self._runner.run(OPAQUE, plan))
 
+    def repeat_actions(self, *, is_on: bool) -> None:
+        """Say whether each further run calls the action a second time, without faults."""
+        driver = self.host.driver
+        driver.always_redelivers, driver.repeats_failures = True, False
+        driver.redeliver = self._call_again if is_on and not self.host.entry.is_block else None
+
+    def _call_again(self, world: WorldHandle) -> Any:
+        self._end_first_attempt()
+        self._results, self._was_repeated = [], True
+        world.gate.disable_faults()
+        self._rewind()
+        return self.host.driver.body(world)
+
     def attempt(self, injection: Injection, *, fails_the_rest: bool = False) -> Iterator[Run]:
         """Yield the run with a fault, unless it ends in an error. The exploration then meets that too."""
-        plan = Plan.of(injection)
+        plan, history = Plan.of(injection), None
         try:
             if fails_the_rest:
                 history = self._runner.run_live(_RejectsAfterFault(self._world), plan)
             else:
                 history = self._runner.run(OPAQUE, plan)
-        except SagaproofError:
+        except SagaproofError as error:
+            self.errors.append(error.what)
             self._runner.forget_leaks()
-        else:
+        if self._was_repeated and (history is None or history.is_aborted):
+            # The second attempt may be to blame, and must not cost the first its result.
+            self.repeat_actions(is_on=False)
+            self._was_repeated = False
+            yield from self.attempt(injection, fails_the_rest=fails_the_rest)
+        elif history is not None:
+            if self._was_repeated and history.ending.how == "hung":
+                self.repeat_actions(is_on=False)  # each of them could take the whole time limit
             yield self._recorded(history)
 
     def _recorded(self, history: History) -> Run:
-        reactions = self._reactions
-        reactions.note_passed(self._results, "the caller")
+        assert self._first is not None
         if not history.plan:
-            reactions.usual = frozenset(reactions.seen)
-        calls = self._services.calls_of(history)
-        return Run(
-            history,
-            calls,
-            self._results,
-            reactions.found,
-            reactions.passed_to,
-            self._states,
-            self._earlier_states,
-        )
+            self._reactions.usual = frozenset(self._reactions.seen)
+        first = first_attempt(history)
+        calls, again = self._services.calls_of(first), None
+        if first is not history:
+            again = Repetition(history, self._services.calls_of(history)[len(calls) :], self._results)
+        attempts = list(first.of(Called))
+        is_last = not any(called.fault for called in attempts[:-1])
+        is_raised = first.ending.how == "raised" and self._reactions.seen <= self._reactions.usual
+        meets_handler = self._reactions.may_catch or not (is_last and is_raised)
+        return self._first(first, calls, meets_handler=meets_handler, again=again)
 
     @contextmanager
     def _around_saga(self) -> Iterator[None]:
         if (loop := running_loop()) is not None:
             require_asyncio_loop(loop)
-        self._results, self._earlier_states = [], states_of(self.host.arguments)
-        with self._reactions.watching():
+        self._results, self._earlier_states = [], states_of(self.host.entry.arguments)
+        self._was_repeated = False
+        with rewindable_responses() as self._rewind, self._reactions.watching():
             yield
-        self._states = states_of(self.host.arguments)
+        if not self._was_repeated:
+            self._end_first_attempt()
+
+    def _end_first_attempt(self) -> None:
+        reactions = self._reactions
+        reactions.stop()
+        reactions.note_passed(self._results, "the caller")
+        self._first = partial(
+            Run,
+            returned=self._results,
+            reaction=reactions.found,
+            passed_to=reactions.passed_to,
+            states=states_of(self.host.entry.arguments),
+            earlier_states=self._earlier_states,
+        )
 
     def _keep_result(self, result: object) -> bool:
         """Stand in for `claim=`, which is guessed from these results afterwards."""
@@ -121,7 +162,7 @@ class RecordedRuns:
         assert isinstance(called, Called)
         if called.fault is not None:
             self._reactions.begin_failure(FAULTS[called.fault])
-            self._earlier_states = states_of(self.host.arguments)
+            self._earlier_states = states_of(self.host.entry.arguments)
         elif not operation.is_commit:
             self._reactions.keep()
 
@@ -139,18 +180,15 @@ class _Host(HostedSaga):
     """The test around a saga that is recorded."""
 
     def __init__(
-        self, test: RepeatedTest, saga: Saga, claim: Callable[[Any], object], reactions: Reactions
+        self, test: RepeatedTest, action: Action, claim: Callable[[Any], object], reactions: Reactions
     ) -> None:
-        super().__init__(test.body, test, saga.entry, claim, None)
+        super().__init__(test.body, test, action.entry, claim, None)
+        self.choose_call(action.number)
         self._reactions = reactions
 
     @property
-    def is_request(self) -> bool:
-        return self._entry.is_request
-
-    @property
-    def arguments(self) -> dict[str, Any]:
-        return self._entry.arguments
+    def entry(self) -> EntryPoint:
+        return self._entry
 
     def prepare(self, adopt_thread: Callable[[], None]) -> None:
         def adopt() -> None:

@@ -1,113 +1,118 @@
-"""Find the saga of an ordinary test, and choose the runs that show how it handles failures."""
+"""Choose the runs that show how an action of an ordinary test handles failures."""
 
 from __future__ import annotations
 
-import inspect
-from collections.abc import Iterator, Sequence
-from functools import partial
-from typing import Any, TypeVar
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final, TypeVar
 
-import pytest
-
-from sagaproof._drivers.existing_test import complete, described, failure_of
+from sagaproof._inference.actions import Action
 from sagaproof._inference.recorded_runs import ATTEMPTS, RecordedRuns
-from sagaproof._inference.recording import LOST, OUTAGE, REJECTION, Recording, Run
+from sagaproof._inference.recording import (
+    APPLIED_ERROR,
+    ERROR_PAGE,
+    LOST,
+    OUTAGE,
+    REFUSED,
+    REJECTION,
+    Call,
+    Recording,
+    Run,
+)
 from sagaproof._inference.repeated_test import RepeatedTest
-from sagaproof._inference.saga_choice import Saga, choose_saga
-from sagaproof._inference.write_watcher import COMMIT, WriteWatcher
-from sagaproof._intercept.databases.discovery import watching_commits
-from sagaproof._intercept.network_guard import LeakGuard
-from sagaproof._model.plan import EMPTY, Injection
+from sagaproof._inference.write_watcher import SeenWrite
+from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._sandbox import real_time
 from sagaproof.errors import SagaproofError, UsageError
 
 T = TypeVar("T")
+
+_VARIANTS: Final = {OUTAGE: ERROR_PAGE, LOST: REFUSED, "timeout": REFUSED}
+"""For a fault, the one that only a handler of it can tell apart."""
 
 
 class OutOfTime(UsageError):
     """The recording did not finish before its deadline."""
 
 
+class OnlyReads(UsageError):
+    """The bodies of an action's requests show that they change nothing."""
+
+
+class TestsFailure(UsageError):
+    """The action or one of its writes fails without any fault."""
+
+
 class Recorder:
-    """Records one test, until `deadline` on the monotonic clock."""
+    """Records one action, until `deadline` on the monotonic clock. Its methods raise `UsageError`."""
 
     def __init__(
-        self, test: RepeatedTest, loaded_modules: frozenset[str], deadline: float = float("inf")
+        self,
+        test: RepeatedTest,
+        action: Action,
+        deadline: float = float("inf"),
+        *,
+        happy_path_only: bool = False,
     ) -> None:
         self._test = test
-        self._loaded_modules = loaded_modules
+        self._action = action
         self._deadline = deadline
-        self._watcher = WriteWatcher(test.item, keep_frames=True)
+        self._happy_path_only = happy_path_only
 
-    def record(self, *, happy_path_only: bool = False) -> Recording:
-        """Find the saga, record it, and fail each of its calls in turn. Raises `UsageError`.
+    def record(self) -> Recording:
+        """Fail each call of the action in turn, in each way."""
+        return self._record(self._record_faults)
 
-        With `happy_path_only`, a test of a failure gets no faults.
-        """
-        self._watch()
-        writes = self._watcher.external_writes
-        if not writes:
-            raise UsageError(
-                "the code under test makes no external writes in this test",
-                advice="List the tests that do with `pytest --saga-scan`. If the test replaces a client "
-                "with a fake object, declare that object with observed() by hand.",
-            )
-        saga = choose_saga(writes, self._loaded_modules)
-        record = partial(self._record, saga, happy_path_only=happy_path_only)
-        if not self._watcher.has_committed:
-            return record(with_database=False)
+    def reject(self, writes: Sequence[SeenWrite]) -> Recording:
+        """Give each of these writes one fault."""
+
+        def inject(recording: Recording, runs: RecordedRuns) -> None:
+            calls = [call for call in recording.fault_free.calls if call.is_write]
+            for write in writes:
+                call = next((call for call in calls if call.repeats(write)), None)
+                if call is not None and real_time.monotonic() < self._deadline:
+                    recording.faulted.extend(runs.attempt(Injection(call.point, REJECTION, ATTEMPTS)))
+
+        return self._record(inject)
+
+    def replay(self, plan: Plan) -> Recording:
+        """Make the run of one plan."""
+        return self._record(lambda recording, runs: recording.faulted.append(runs.run(plan)))
+
+    def _record(self, inject: Callable[[Recording, RecordedRuns], None]) -> Recording:
+        if not self._action.may_commit:
+            return self._record_with(inject, with_database=False)
         try:
-            return record(with_database=True)
-        except OutOfTime:
+            return self._record_with(inject, with_database=True)
+        except (OutOfTime, OnlyReads, TestsFailure):
             raise
         except SagaproofError as error:
-            return record(with_database=False)._replace(database_error=error.what)
+            return self._record_with(inject, with_database=False)._replace(database_error=error.what)
 
-    def _watch(self) -> None:
-        """Run the test as it is, with the frames of its writes."""
-
-        def call(args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
-            __tracebackhide__ = True
-            with self._watcher.watching(), watching_commits(partial(self._watcher.note, COMMIT)):
-                result = self._test.body(*args, **kwargs)
-                if inspect.isawaitable(result):
-                    complete(result, self._test.loop())
-
-        self._require_time()
-        with LeakGuard(discards_mail=True) as guard:
-            failure = failure_of(partial(self._test.run, call))
-        for leak in guard.leaks:
-            raise UsageError(
-                f"the test tried to connect to {leak.host}, which was blocked",
-                where=leak.site,
-                advice="Mock that service, or serve it on loopback.",
-            )
-        if isinstance(failure, SagaproofError):
-            raise failure
-        if isinstance(failure, pytest.skip.Exception):
-            raise UsageError(f"the test is skipped ({failure})", advice="Choose a test that passes.")
-        if failure is not None:
-            raise UsageError(
-                f"the test fails with {described(failure)}", advice="Fix it, or choose a test that passes."
-            )
-
-    def _record(self, saga: Saga, *, happy_path_only: bool, with_database: bool) -> Recording:
-        self._require_time()
-        runs = RecordedRuns(self._test, saga, self._watcher)
+    def _record_with(
+        self, inject: Callable[[Recording, RecordedRuns], None], *, with_database: bool
+    ) -> Recording:
+        if real_time.monotonic() > self._deadline:
+            raise OutOfTime("its time ran out", advice="Raise --saga-seconds, or choose a faster test.")
+        name, advice = self._action.name, "Choose another test."
+        runs = RecordedRuns(self._test, self._action)
         with runs.started(with_database=with_database):
             fault_free = runs.run(EMPTY)
             if fault_free.history.ending.how == "hung":
-                where = fault_free.history.ending.where
-                raise UsageError(f"without any fault, {saga.name} {where}", advice="Choose another test.")
-            if not any(call.is_write for call in fault_free.calls):
                 raise UsageError(
-                    f"the first call of {saga.name} in the test makes no writes, and only that one is "
-                    "explored",
-                    advice="Choose a test that calls it once, or move the earlier calls into a fixture.",
+                    f"without any fault, {name} {fault_free.history.ending.where}", advice=advice
                 )
-            recording = Recording(saga, runs.host.is_request, fault_free, [], [])
-            if not (happy_path_only and recording.failures_of_test()):
-                self._record_faults(recording, runs)
+            calls = fault_free.calls
+            writes = [call for call in calls if call.is_write]
+            if not writes and any(call.repeats(self._action.writes[0]) for call in calls):
+                raise OnlyReads(f"{name} only reads", advice=advice)
+            if not writes:
+                raise UsageError(f"{name} makes no writes when the test is run again", advice=advice)
+            recording = Recording(self._action, runs.host.entry, fault_free, [], [], runs.errors)
+            if self._happy_path_only and (failures := recording.failures_of_test()):
+                raise TestsFailure(f"it tests a failure: {failures[0]}", advice=advice)
+            # If its first write is its last call, it has no table.
+            runs.repeat_actions(is_on=writes[0] is not calls[-1] or bool(fault_free.commits))
+            inject(recording, runs)
             return recording
 
     def _record_faults(self, recording: Recording, runs: RecordedRuns) -> None:
@@ -117,18 +122,23 @@ class Recorder:
         def has_time() -> bool:
             return not recording.faulted or real_time.monotonic() < end
 
-        for injection in _faults_for(recording.fault_free):
+        def attempt(injection: Injection) -> None:
             if has_time():
                 recording.faulted.extend(runs.attempt(injection))
             else:
                 recording.skipped.append(injection)
+
+        for injection in _faults_for(recording.fault_free):
+            attempt(injection)
         for run in list(recording.faulted):
             if has_time() and _may_compensate(run):
                 recording.faulted.extend(runs.attempt(run.history.plan[0], fails_the_rest=True))
-
-    def _require_time(self) -> None:
-        if real_time.monotonic() > self._deadline:
-            raise OutOfTime("its time ran out", advice="Raise --saga-seconds, or choose a faster test.")
+        for run in list(recording.faulted):
+            call, variant = run.failed_call, _VARIANTS.get(run.fault)
+            if call is None or variant is None or not run.meets_handler:
+                continue
+            if variant != ERROR_PAGE or call.request.target.method:
+                attempt(Injection(call.point, variant, ATTEMPTS))
 
 
 def _faults_for(run: Run) -> Iterator[Injection]:
@@ -139,18 +149,21 @@ def _faults_for(run: Run) -> Iterator[Injection]:
     calls = run.calls
     last_write = max(index for index, call in enumerate(calls) if call.is_write)
     services = {call.address for call in calls[: last_write + 1]}
-    by_endpoint: dict[tuple[str, str], list[int]] = {}
+    by_site: dict[object, list[int]] = {}
     for index, call in enumerate(calls):
         if call.address in services:
-            by_endpoint.setdefault(call.endpoint, []).append(index)
-    indices = [index for same in by_endpoint.values() for index in _first_and_last(same)]
-    indices.sort(key=lambda index: (not calls[index].is_write, index))
-    chosen = [calls[index] for index in indices]
+            by_site.setdefault((call.endpoint, call.callers), []).append(index)
+    ranks = [
+        (not calls[index].is_write, index != same[0], index)
+        for same in by_site.values()
+        for index in _first_and_last(same)
+    ]
+    chosen: list[Call] = [calls[index] for *_, index in sorted(ranks)]
     yield from (Injection(call.point, REJECTION, ATTEMPTS) for call in chosen)
     yield from (Injection(commit.point, "commit-fails") for commit in _first_and_last(run.commits))
     yield from (Injection(call.point, OUTAGE, ATTEMPTS) for call in chosen)
-    for call in chosen:
-        yield Injection(call.point, LOST if call.is_write else "timeout", ATTEMPTS)
+    yield from (Injection(call.point, LOST if call.is_write else "timeout", ATTEMPTS) for call in chosen)
+    yield from (Injection(call.point, APPLIED_ERROR, ATTEMPTS) for call in chosen if call.is_write)
 
 
 def _first_and_last(items: Sequence[T]) -> list[T]:

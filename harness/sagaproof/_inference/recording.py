@@ -6,18 +6,23 @@ import re
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
+from sagaproof._drivers.saga_call import EntryPoint
+from sagaproof._inference.actions import Action
 from sagaproof._inference.reactions import Place
-from sagaproof._inference.saga_choice import Saga
-from sagaproof._inference.write_watcher import Caller, looks_like_read
+from sagaproof._inference.write_watcher import Caller, SeenWrite, looks_like_read
 from sagaproof._model.event import Called
 from sagaproof._model.history import History
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Point
 from sagaproof._wire.messages import Request, Response
+from sagaproof._wire.verbs import is_repeatable
 
 REJECTION: Final = "422"
 OUTAGE: Final = "503"
 LOST: Final = "lost"
+REFUSED: Final = "refused"
+ERROR_PAGE: Final = "503-html"
+APPLIED_ERROR: Final = "500-applied"
 
 _MUTATION: Final = re.compile(r"(^|})\s*mutation\b", re.MULTILINE)
 _NOTIFICATION: Final = re.compile(r"mail|smtp|sms|notif|slack|twilio|telegram|discord|\bses\b", re.IGNORECASE)
@@ -29,7 +34,8 @@ class Call:
 
     `response` is that of the backend; None if the request did not reach it, or if that raised an `error`.
     `callers` are the application's functions that made it, innermost first. It `is_queued` if the task of a
-    queue made it. `event` is its attempt in the history.
+    queue made it. `event` is its attempt in the history. `ids` are the segments of its path that change
+    from run to run. Its backend `keeps_state` if that is known without comparing responses.
     """
 
     address: str
@@ -38,8 +44,10 @@ class Call:
     request: Request
     callers: tuple[Caller, ...] = ()
     is_queued: bool = False
+    ids: tuple[str, ...] = ()
     response: Response | None = None
     is_mocked: bool = True
+    keeps_state: bool = False
     error: str = ""
     event: Called | None = None
 
@@ -54,6 +62,14 @@ class Call:
         """The address and the route."""
         return self.address, self.route
 
+    def repeats(self, write: SeenWrite) -> bool:
+        """Whether this is a write that was watched in another run. Their paths may have other ids."""
+        watched, recorded = write.target, self.request.target
+        if (watched.method or watched.path) != (recorded.method or recorded.path):
+            return False
+        # A watched write also has the callers in the thread or task that waits for it.
+        return watched.host == recorded.host and set(write.callers).issuperset(self.callers)
+
     @property
     def is_write(self) -> bool:
         """Whether the call probably changes something."""
@@ -65,6 +81,14 @@ class Call:
         if target.method == "POST" and may_ask and "grant_type" in self.request.fields():
             return False  # an OAuth token request has this field, whatever its path (RFC 6749)
         return not looks_like_read(target)
+
+    @property
+    def is_update(self) -> bool:
+        """Whether a write brings an object into a state, such as `PATCH /orders/7` or `cancel_order`."""
+        method = self.request.target.method
+        if method in {"PUT", "PATCH", "DELETE"}:
+            return True
+        return is_repeatable(self.path.rstrip("/").rpartition("/")[2] if method else self.path)
 
     @property
     def is_notification(self) -> bool:
@@ -81,13 +105,22 @@ class Call:
         return "an error in the response" if is_refusal else self.error
 
 
+class Repetition(NamedTuple):
+    """The history of both attempts of a run, and the requests and the return value of the second."""
+
+    history: History
+    calls: list[Call]
+    returned: list[Any]
+
+
 class Run(NamedTuple):
     """The history of one run, its requests, and the return value of the saga unless it raised.
 
     `reaction` has the lines of the application that ran after its last failure, and that do something about
     it. `passed_to` names what was given the failed response instead: a mock, or the caller. `states` are
     expressions such as `order.status == "paid"` that hold for the arguments of the saga when it ends.
-    `earlier_states` held at its last failure, or else at its start.
+    `earlier_states` held at its last failure, or else at its start. It `meets_handler` unless its failure
+    went straight to the caller. All of this describes the first attempt, and `again` the second.
     """
 
     history: History
@@ -97,6 +130,8 @@ class Run(NamedTuple):
     passed_to: str
     states: frozenset[str]
     earlier_states: frozenset[str]
+    meets_handler: bool
+    again: Repetition | None
 
     @property
     def fault(self) -> str:
@@ -136,18 +171,28 @@ class Run(NamedTuple):
 
 
 class Recording(NamedTuple):
-    """The recorded runs of a test. `is_request` says that the saga returns a test client's response.
+    """The recorded runs of an action.
 
     `skipped` are the faults for which there was no time. `database_error` says why the saga was recorded
-    without its database.
+    without its database. `errors` has those of the runs that have no result.
     """
 
-    saga: Saga
-    is_request: bool
+    saga: Action
+    entry: EntryPoint
     fault_free: Run
     faulted: list[Run]
     skipped: list[Injection]
+    errors: list[str]
     database_error: str = ""
+
+    @property
+    def is_request(self) -> bool:
+        """Whether the action returns a test client's response."""
+        return self.entry.is_request
+
+    def runs_that_fail(self, write: SeenWrite) -> list[Run]:
+        """Return the runs whose first fault is at a write that was watched."""
+        return [run for run in self.faulted if (call := run.failed_call) and call.repeats(write)]
 
     def failures_of_test(self) -> list[str]:
         """Describe what goes wrong without any fault. The happy path has nothing to list."""

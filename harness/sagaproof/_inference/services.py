@@ -16,7 +16,7 @@ from sagaproof._intercept.failures.evidence import OF_SUITE
 from sagaproof._intercept.function_calls import evidence_for
 from sagaproof._wire.messages import AWS
 from sagaproof._wire.normalize import leaves, plain
-from sagaproof._wire.verbs import is_message, is_repeatable
+from sagaproof._wire.verbs import is_message
 
 _MESSAGE: Final = re.compile(
     r"mail|sms|messages?\b|notif|repl(y|ies)|\bsend|\bses\b|publish|twilio", re.IGNORECASE
@@ -36,7 +36,7 @@ def guess_services(recording: Recording) -> dict[str, ServiceGuess]:
     services = {call.address: ServiceGuess() for call in calls[: last_index + 1]}
     for index, call in _not_plain_reads(recording.fault_free):
         service = services.setdefault(call.address, ServiceGuess())
-        route = service.route_of(call) or _route(call, calls[:index])
+        route = service.route_of(call) or service.adopt(_route(call, calls[:index]), call)
         if call.is_write:
             _guess_repeats(call, service, service.writes.setdefault(route, WriteGuess()))
         elif route not in service.reads:
@@ -110,7 +110,7 @@ def _route(call: Call, earlier: Sequence[Call]) -> str:
         values += [value for name, value in leaves(plain(other.request.fields())) if _ID_NAME.search(name)]
     with suppress(KeyError, OSError):  # the user has no name
         values.append(getpass.getuser())
-    return safe_route(call.request.target.method, call.path, tuple(values))
+    return safe_route(call.request.target.method, call.path, (*values, *call.ids))
 
 
 def _guess_repeats(call: Call, service: ServiceGuess, write: WriteGuess) -> None:
@@ -123,22 +123,21 @@ def _guess_repeats(call: Call, service: ServiceGuess, write: WriteGuess) -> None
     if target.host == AWS:
         is_upsert = bool(_AWS_UPSERT.fullmatch(call.path))
     else:
-        is_upsert = _is_update(call) and target.method not in {"PUT", "DELETE"}  # for those it is the default
+        is_upsert = call.is_update and target.method not in {"PUT", "DELETE"}  # for those it is the default
     if is_upsert:
         write.options["idempotent"] = True
 
 
-def _is_update(call: Call) -> bool:
-    """Whether a write brings an object into a given state, such as `PATCH /orders/7` or `cancel_order`."""
-    method = call.request.target.method
-    if method in {"PUT", "PATCH", "DELETE"}:
-        return True
-    return is_repeatable(call.path.rstrip("/").rpartition("/")[2] if method else call.path)
+def has_key(call: Call) -> bool:
+    """Whether a request seems to have an idempotency key."""
+    return any(map(_KEY_NAME.search, (*dict(call.request.headers), *call.request.fields())))
 
 
 def _guess_other(call: Call, earlier: Sequence[Call], service: ServiceGuess) -> None:
     """Declare a call that was made only after a failure and is the undo of no write."""
-    route = _route(call, earlier)
+    route = service.adopt(_route(call, earlier), call)
+    if service.route_of(call) is not None:
+        return
     if not call.is_write:
         service.reads.append(route)
     elif NAMED_AS_UNDO.search(route) and call.is_mocked:
@@ -148,7 +147,7 @@ def _guess_other(call: Call, earlier: Sequence[Call], service: ServiceGuess) -> 
 
 
 def _guess_pivot(call: Call, write: WriteGuess, *, is_last: bool) -> None:
-    if _is_update(call):
+    if call.is_update:
         write.comment = 'an update, and no undo was seen; add undo= or effect="irreversible" if one applies'
     elif _MESSAGE.search(" ".join(call.endpoint)) or is_message(call.path):
         write.options["effect"] = "irreversible"

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import replace
 from typing import Any, Final
+from urllib.parse import unquote
 
 from sagaproof._inference.guesses import unique_name
 from sagaproof._inference.reactions import Reactions
@@ -59,6 +61,7 @@ class _Service(ObservedSystem):
     def _execute(self, known: Declared, delivery: Delivery) -> Handled:
         call = self._calls[id(delivery.args)]
         request = delivery.request.request
+        call.keeps_state = self.spec.is_aws and _is_moto_running()
 
         def send(sent: Request) -> Any:
             try:
@@ -104,6 +107,10 @@ class UndeclaredServices(Dispatcher):
         """The calls of the latest run, by the identity of the arguments that their events share."""
         self._arguments: list[object] = []
         """Keeps those arguments alive, so that no identity is used twice."""
+        self._previous: list[Call] = []
+        """The calls of the run before this one."""
+        self._varying: dict[tuple[object, ...], set[int]] = {}
+        """For each place that sends requests, the segments of their paths that fault-free runs differ in."""
 
     @property
     def has_observed(self) -> bool:
@@ -118,6 +125,7 @@ class UndeclaredServices(Dispatcher):
     @contextmanager
     def observing(self, *, strict: bool = False, entry: tuple[str, int] | None = None) -> Iterator[None]:
         """Enclose the saga of one run."""
+        self._previous = list(self._calls.values())
         self._calls.clear()
         self._arguments.clear()
         with super().observing(strict=strict, entry=entry), self._around_saga():
@@ -137,9 +145,12 @@ class UndeclaredServices(Dispatcher):
     def _declare(self, target: Target) -> None:
         address, path = _address_and_path(target)
         service = self._by_address.get(address)
-        if service is not None and (is_plain_read(target) or service.declares(target.method, path)):
+        writes = []
+        if not is_plain_read(target):
+            writes.append(write(safe_route(target.method, path, self._ids_in(target))))
+        # A route that only matches, as `/{id}` matches `/refunds`, is another operation.
+        if service is not None and all(one.route in service.spec.routes for one in writes):
             return
-        writes = [] if is_plain_read(target) else [write(safe_route(target.method, path))]
         gate = self._gate()
         if service is None:
             name = unique_name(address, gate.world.systems)
@@ -151,6 +162,20 @@ class UndeclaredServices(Dispatcher):
             service.declare(replace(service.spec, writes=(*service.spec.writes, *writes)))
         gate.world.add(service)
 
+    def _ids_in(self, target: Target) -> tuple[str, ...]:
+        """Return the segments of a path that are random test data, although they may not look like ids."""
+        if not target.method:
+            return ()
+        segments, callers = target.path.split("/"), self._watcher.application_callers()
+        varying = self._varying.setdefault((callers, target.method, len(segments)), set())
+        number = len(self._calls)
+        if not self._gate().plan and number < len(self._previous):
+            previous = self._previous[number]
+            earlier = previous.request.target.path.split("/")
+            if previous.callers == callers and len(earlier) == len(segments):
+                varying.update(index for index, segment in enumerate(segments) if segment != earlier[index])
+        return tuple(unquote(segments[index]) for index in varying)
+
     def _decode(self, request: Request) -> Decoded | Request | Result:
         target = request.target
         if target.scheme in {Effect.LOCAL, Effect.UNKNOWN}:
@@ -161,11 +186,19 @@ class UndeclaredServices(Dispatcher):
         decoded = super()._decode(request)
         if isinstance(decoded, Decoded):
             address, path = _address_and_path(target)
-            route, callers = safe_route(target.method, path), self._watcher.application_callers()
+            ids, callers = self._ids_in(target), self._watcher.application_callers()
+            route = safe_route(target.method, path, ids)
             arguments = decoded.delivery.args
             self._arguments.append(arguments)
-            self._calls[id(arguments)] = Call(address, path, route, request, callers, is_in_queued_task())
+            self._calls[id(arguments)] = Call(
+                address, path, route, request, callers, is_in_queued_task(), ids
+            )
         return decoded
+
+
+def _is_moto_running() -> bool:
+    stubber = getattr(sys.modules.get("moto.core.models"), "botocore_stubber", None)
+    return bool(getattr(stubber, "enabled", False))
 
 
 def _address_and_path(target: Target) -> tuple[str, str]:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import re
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
+from urllib.parse import unquote
 
 from sagaproof._inference.guesses import ServiceGuess, WriteGuess
 from sagaproof._inference.recording import REJECTION, Call, Recording
-from sagaproof._inference.write_watcher import is_secret, safe_route
+from sagaproof._inference.write_watcher import is_guessed_write, is_secret, safe_route
 from sagaproof._intercept.mocks.origins import real_attribute
 from sagaproof._wire.aws import aws_operation
 from sagaproof._wire.declarations import Route
@@ -59,6 +60,8 @@ def guess_seen_undo(call: Call, earlier: Sequence[Call], service: ServiceGuess) 
     if declared in service.writes:
         return
     link = max(_links(call, earlier, service), key=lambda link: link.rank, default=None)
+    if link is not None:
+        service.adopt(link.undo.route, call)
     if link is not None and "undo" not in (write := service.writes[link.route]).options:
         found = {"ref": link.ref, "undo": declared or link.undo.route, "by": link.undo.by}
         write.options = {**{name: value for name, value in found.items() if value}, **write.options}
@@ -91,6 +94,71 @@ def _links(call: Call, earlier: Sequence[Call], service: ServiceGuess) -> Iterat
                 yield _Link(rank, route, path, undo._replace(route=safe))
 
 
+def reverses(call: Call, earlier: Mapping[int, Call], *, is_error_path: bool) -> list[int]:
+    """Return the keys of the earlier writes of which nothing is left after a call.
+
+    This takes more than `guess_seen_undo`, since a comment on an object has its id too.
+    """
+    is_removal = NAMED_AS_UNDO.search(call.route) is not None
+    candidates = {key: write for key, write in earlier.items() if write.address == call.address}
+    for key, write in reversed(candidates.items()):
+        if write.route == call.route:
+            if is_error_path and not is_removal and _overwrites(call, write):
+                return [key]
+            continue
+        is_opposite = call.route in {*removals_of(write.route), *ends_of(write.route)}
+        if not (is_removal or is_opposite) or NAMED_AS_UNDO.search(write.route):
+            continue
+        ids, targets = new_ids(write), _targets_of(call)
+        is_same_kind = nouns_of(call.route) <= nouns_of(write.route)
+        if ids & targets and (is_error_path or is_same_kind):
+            # The updates of a new object go away with it.
+            updates = (at for at, one in candidates.items() if one.is_update and ids & _targets_of(one))
+            return list({key, *updates})
+        # The caller has chosen the name of the object, or a Mock has returned no id.
+        is_named_alike = targets <= {value for _, value in _sent_values(write, write.route)} | _targets_of(
+            write
+        )
+        creates = not write.is_update or "put" in words_of(write.route)
+        if is_named_alike and (is_opposite or (targets and is_same_kind and creates)):
+            return [key]
+    return []
+
+
+def _overwrites(call: Call, write: Call) -> bool:
+    """Whether an update gives the fields that another has set new values."""
+    old, new = (list(leaves(plain(one.request.fields()))) for one in (write, call))
+    # In the call of a method, the first argument names the object.
+    is_same_object = call.path == write.path and (bool(call.request.target.method) or old[:1] == new[:1])
+    return call.is_update and is_same_object and old != new and dict(old).keys() <= dict(new).keys()
+
+
+def _targets_of(call: Call) -> set[str]:
+    """Return the values that may name the object of a call. An id early in a path is that of its parent."""
+    method = call.request.target.method
+    segments = [unquote(segment) for segment in call.path.strip("/").split("/")]
+    if method in {"DELETE", "PATCH", "PUT"} and not call.request.query:
+        return set(segments[-1:])
+    fields = {value for _, value in leaves(plain(call.request.fields())) if not value.endswith(" object>")}
+    return {*segments[-2:], *fields} if method else fields
+
+
+def new_ids(call: Call) -> set[str]:
+    """Return the ids near the top of a response that the request did not have."""
+    sent = {value for _, value in _sent_values(call, call.route)}
+    values = ((ref, value) for ref, value in returned_values(call) if ref.count(".") <= 1)
+    ids = {
+        value
+        for ref, value in values
+        if ref == "Location" or _ID_FIELD.search(ref) or _is_bare_id(ref, value)
+    }
+    return ids - sent
+
+
+def _is_bare_id(ref: str, value: str) -> bool:
+    return ref == "." and " " not in value and any(map(str.isdigit, value))
+
+
 def _sent_values(call: Call, route: str) -> list[tuple[str, str]]:
     parameters = Route.parse(route).match(call.request.target.method, call.path) or {}
     sent = [*parameters.items(), *leaves(plain(call.request.fields()))]
@@ -112,7 +180,7 @@ def guess_missing_undo(recording: Recording, index: int, service: ServiceGuess) 
     call = calls[index]
     route, write = service.route_of(call) or "", service.write_of(call)
     later = [other for other in calls[index + 1 :] if other.is_write and other.endpoint != call.endpoint]
-    if write is None or write.comment or not later:
+    if write is None or write.comment or all(is_guessed_write(other.request.target) for other in later):
         return
     own = [other for other in later if other.address == call.address]
     # What the saga itself reverses in the end, it should also reverse after a failure.

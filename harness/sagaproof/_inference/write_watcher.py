@@ -7,11 +7,13 @@ import inspect
 import os
 import re
 import threading
-from collections.abc import Callable, Iterator
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
+from functools import lru_cache, partial
 from pathlib import Path
-from types import CodeType, FrameType
+from types import CodeType, FrameType, FunctionType
 from typing import Any, Final, NamedTuple, NoReturn
 from urllib.parse import unquote
 
@@ -19,14 +21,17 @@ import pytest
 from greenlet import getcurrent
 
 from sagaproof._api.pytest_compat import fixture_caller_name
-from sagaproof._drivers.saga_call import address_of, request_line, watching_test_clients
+from sagaproof._drivers.saga_call import address_of, is_recursive, request_line, watching_test_clients
 from sagaproof._intercept.failures import Client
 from sagaproof._intercept.interceptors import intercepting
 from sagaproof._intercept.socket_addresses import is_loopback
-from sagaproof._sandbox.call_sites import is_foreign, stacks
+from sagaproof._sandbox.call_sites import is_foreign, is_in_foreign_module, stacks
+from sagaproof._sandbox.patching import hooked
+from sagaproof._wire.declarations import Route
 from sagaproof._wire.messages import AWS, Effect, Request, Target
 from sagaproof._wire.suggestions import address_for, route_for
 from sagaproof._wire.verbs import effect_of
+from sagaproof.errors import UsageError
 
 COMMIT: Final = Target.call("db", "database commit")
 
@@ -67,12 +72,11 @@ _LITERAL_DEPTH: Final = 5
 
 
 class Caller(NamedTuple):
-    """A function on the stack of a write. `call` tells apart the calls of one function."""
+    """A function on the stack of a write."""
 
     module: str
     code: CodeType
     line: int
-    call: object
 
     @property
     def is_wrapper(self) -> bool:
@@ -86,16 +90,18 @@ class Caller(NamedTuple):
 
 @dataclass(eq=False)
 class ClientRequest:
-    """A request of a test client to the application under test."""
+    """A request of a test client to the application under test. `number` counts those of its route."""
 
     address: tuple[str, int] | None
     route: str = ""
+    number: int = 1
 
 
 class SeenWrite(NamedTuple):
     """A write, the functions that led to it (outermost first), and the request that was being handled.
 
     `test_line` is the line of the test at the time. `arguments` tells a retry from a different write.
+    `numbers` says how often each counted function had been called.
     """
 
     target: Target
@@ -103,6 +109,7 @@ class SeenWrite(NamedTuple):
     request: ClientRequest | None
     test_line: int = 0
     arguments: int = 0
+    numbers: Mapping[FunctionType, int] = {}
 
     @property
     def description(self) -> str:
@@ -148,9 +155,16 @@ def is_in_queued_task() -> bool:
 
 def is_secret(text: str) -> bool:
     """Whether a text looks like a token, or contains a credential from the environment."""
-    secrets = (value for name, value in os.environ.items() if _SECRET_NAME.search(name))
+    if len(text) < _SECRET_MIN:
+        return False
+    secrets = (os.environ.get(name, "") for name in _secret_names(tuple(os.environ)))
     is_random = _RANDOM_TEXT.fullmatch(text) and not _CAMEL_CASE.fullmatch(text)
     return bool(is_random) or any(len(s) >= _SECRET_MIN and s in text for s in secrets)
+
+
+@lru_cache(maxsize=4)
+def _secret_names(names: tuple[str, ...]) -> list[str]:
+    return list(filter(_SECRET_NAME.search, names))
 
 
 def safe_route(method: str, path: str, ids: tuple[str, ...] = ()) -> str:
@@ -159,19 +173,22 @@ def safe_route(method: str, path: str, ids: tuple[str, ...] = ()) -> str:
 
 
 class WriteWatcher:
-    """A handler that handles nothing and notes the writes of one test.
+    """A handler that handles nothing and notes the writes of one test."""
 
-    With `keep_frames`, each `Caller.call` is a frame, which keeps its local variables alive.
-    """
-
-    def __init__(self, item: pytest.Function, *, keep_frames: bool = False) -> None:
+    def __init__(self, item: pytest.Function) -> None:
         self._item = item
         self._body = getattr(inspect.unwrap(item.function), "__code__", None)
-        self._keep_frames = keep_frames
+        self._files: dict[str, bool] = {}
+        self._calls: Counter[FunctionType] = Counter()
+        self._request_lines: list[tuple[str, str]] = []
         self._thread = threading.get_ident()
         self._request: ClientRequest | None = None
         self._targets: dict[int, Target] = {}
         self.of_application: list[SeenWrite] = []
+        self.of_fixtures: list[SeenWrite] = []
+        """The writes that the application makes for a fixture."""
+        self.assumed_reads: set[str] = set()
+        """The requests of the application that count as reads only because of their paths."""
         self.unknown_calls: dict[str, None] = {}
         """The calls of the application to mocks that may or may not stand for a write."""
         self._of_test_module: list[SeenWrite] = []
@@ -196,12 +213,18 @@ class WriteWatcher:
         return any(write.target == COMMIT for write in (*self.of_application, *self._of_test_module))
 
     @contextmanager
-    def watching(self) -> Iterator[None]:
+    def watching(self, counted: Iterable[FunctionType] = ()) -> Iterator[None]:
         """Note writes until the block ends, or until the test itself starts to intercept requests."""
         with ExitStack() as stack:
             stack.enter_context(intercepting(self, on_conflict=stack.close))
             stack.enter_context(watching_test_clients(self._send, self._send_async))
+            for function in counted:
+                stack.enter_context(hooked(function, partial(self._count, function)))
             yield
+
+    def _count(self, function: FunctionType, original: FunctionType, /, *args: Any, **kwargs: Any) -> Any:
+        self._calls[function] += not is_recursive(original)
+        return original(*args, **kwargs)
 
     def wants(
         self,
@@ -213,18 +236,24 @@ class WriteWatcher:
     ) -> bool:
         """Note a write, and leave the request to its client."""
         request = self._request
-        if looks_like_read(target) or (request and request.address == (target.host, target.port)):
+        if is_plain_read(target) or (request and request.address == (target.host, target.port)):
             return False
-        self.note(target)
+        if not looks_like_read(target):
+            self.note(target)
+        elif target.method and self.application_callers():
+            self.assumed_reads.add(SeenWrite(target, (), None).description)
         return False
 
     def note(self, target: Target) -> None:
-        """Note a write that the caller is making, unless a fixture or the test itself makes it."""
+        """Note a write that the caller is making, unless the test itself makes it."""
         own = _frames(inspect.currentframe())
         if any(self._has_recorded(frame) for frame in own):
             return
         frames = self._with_waiting_frames(own)
         if any(frame.f_code.co_name in _FIXTURE_CALLS for frame in frames):
+            if callers := tuple(map(_caller_of, filter(self.is_application, frames))):
+                self.of_fixtures.append(SeenWrite(target, callers, None))
+                self._targets[id(target)] = target
             return
         self._note_write(target, frames)
         if is_guessed_write(target) and any(map(self.is_application, frames)):
@@ -237,13 +266,13 @@ class WriteWatcher:
         # A mock that a library calls by itself, such as a receiver of signals, is no write of the handler.
         if not (application or local or (request and not target.is_mock)):
             return
-        callers = tuple(_caller_of(frame, keep_frame=self._keep_frames) for frame in application or local)
+        callers = tuple(map(_caller_of, application or local))
         test_line = next((frame.f_lineno for frame in frames if frame.f_code is self._body), 0)
         # The frame below the user's innermost one has the arguments that the client was called with.
         below = frames[frames.index((application or local)[-1]) + 1] if callers else frames[-1]
         arguments = hash(repr(_literals(dict(below.f_locals))))
         writes = self.of_application if application or request else self._of_test_module
-        writes.append(SeenWrite(target, callers, request, test_line, arguments))
+        writes.append(SeenWrite(target, callers, request, test_line, arguments, dict(self._calls)))
         self._targets[id(target)] = target
 
     def application_callers(self) -> tuple[Caller, ...]:
@@ -279,7 +308,7 @@ class WriteWatcher:
         if threading.get_ident() != self._thread:
             frames = [*_frames(stacks().get(self._thread), greenlets=False), *own]
         if any(frame.f_code is self._body for frame in frames):
-            return frames
+            return _with_main_task(frames)
         loops = (frame.f_locals.get("self") for frame in frames if frame.f_code.co_name == "run_forever")
         for loop in (one for one in loops if isinstance(one, asyncio.AbstractEventLoop)):
             for task in asyncio.all_tasks(loop):
@@ -290,13 +319,20 @@ class WriteWatcher:
 
     def is_application(self, frame: FrameType) -> bool:
         """Whether a frame runs the project's code, as opposed to its tests or a library."""
+        if is_in_foreign_module(frame):
+            return False
         code = frame.f_code
-        if is_foreign(code.co_filename) or code.co_name == "<module>":
+        if code.co_filename not in self._files:
+            self._files[code.co_filename] = self._is_application_file(code.co_filename)
+        if not self._files[code.co_filename] or code.co_name == "<module>":
             return False
-        path = Path(code.co_filename)
+        return frame.f_globals.get("__name__") not in {"__main__", "_sagaproof_pytest"}
+
+    def _is_application_file(self, name: str) -> bool:
+        if is_foreign(name):
+            return False
+        path = Path(name)
         if path == self._item.path or _TEST_FILE.fullmatch(path.name):
-            return False
-        if frame.f_globals.get("__name__") in {"__main__", "_sagaproof_pytest"}:
             return False
         root = self._item.config.rootpath
         return not (path.is_relative_to(root) and {"test", "tests"} & set(path.relative_to(root).parts))
@@ -335,13 +371,27 @@ class WriteWatcher:
             yield responses
         finally:
             self._request = None
-        with suppress(AttributeError, KeyError):  # a mocked client may return anything
-            request.route = safe_route(*request_line(responses[0]))
+        with suppress(AttributeError, KeyError, UsageError):  # a mocked client may return anything
+            self._request_lines.append(request_line(responses[0]))
+            request.route = safe_route(*self._request_lines[-1])
+            route = Route.parse(request.route)
+            request.number = sum(route.match(*line) is not None for line in self._request_lines)
 
 
-def _caller_of(frame: FrameType, *, keep_frame: bool = False) -> Caller:
+def _with_main_task(frames: list[FrameType]) -> list[FrameType]:
+    """Insert the coroutine that `asyncio.run` waits for, if the write comes from another task."""
+    for index, frame in enumerate(frames):
+        if frame.f_code is asyncio.BaseEventLoop.run_until_complete.__code__:
+            task = frame.f_locals.get("future")
+            awaiting = list(_awaiting(task.get_coro())) if isinstance(task, asyncio.Task) else []
+            if awaiting and awaiting[0] not in frames:
+                return [*frames[:index], *awaiting, *frames[index:]]
+    return frames
+
+
+def _caller_of(frame: FrameType) -> Caller:
     module = frame.f_globals.get("__name__", "")
-    return Caller(module, frame.f_code, frame.f_lineno, frame if keep_frame else None)
+    return Caller(module, frame.f_code, frame.f_lineno)
 
 
 def _frames(frame: FrameType | None, *, greenlets: bool = True) -> list[FrameType]:

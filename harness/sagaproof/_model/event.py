@@ -346,10 +346,14 @@ class Redelivered(NamedTuple):
 
 
 class Ended(NamedTuple):
-    """The saga ended. Delayed calls may still arrive."""
+    """The saga ended. Delayed calls may still arrive.
+
+    If the `ending` that counts is that of an earlier delivery, `last` is that of the last one.
+    """
 
     at: float
     ending: Ending
+    last: Ending | None = None
 
 
 class Rested(NamedTuple):

@@ -9,7 +9,7 @@ from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import ExitStack
 from itertools import groupby
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, TypeGuard
 
 import pytest
 
@@ -29,6 +29,13 @@ NOTHING_FOUND: Final = (
 )
 
 
+def is_ordinary(item: pytest.Item) -> TypeGuard[pytest.Function]:
+    """Whether a test can be watched: it is not explored, and nothing else intercepts its requests."""
+    if not isinstance(item, pytest.Function) or is_copy(item) or is_active():
+        return False
+    return not hasattr(item.obj, "sagaproof_exploration")
+
+
 def watched_call(
     item: pytest.Item,
     on_end: Callable[[WriteWatcher], None],
@@ -38,9 +45,7 @@ def watched_call(
 ) -> Generator[None, object, object]:
     """Watch the call of an ordinary test. This is the body of a wrapper of `pytest_runtest_call`."""
     __tracebackhide__ = True
-    if not isinstance(item, pytest.Function) or is_copy(item) or is_active():
-        return (yield)
-    if hasattr(item.obj, "sagaproof_exploration"):
+    if not is_ordinary(item):
         return (yield)
     watcher = WriteWatcher(item)
     with ExitStack() as stack:
@@ -57,7 +62,7 @@ def watched_call(
             on_end(watcher)
 
 
-def unknown_lines(calls: Sequence[str], *, verbose: bool) -> Iterator[str]:
+def _unknown_lines(calls: Sequence[str], *, verbose: bool) -> Iterator[str]:
     """Name the calls to mocks that count as writes only because nothing shows that they are none."""
     if not calls:
         return
@@ -137,7 +142,7 @@ class Scan:
             yield ""
         for error, count in self._errors.items():
             yield f"{count} not scanned: {error}"
-        yield from unknown_lines(sorted(self._unknown), verbose=self._config.option.verbose > 0)
+        yield from _unknown_lines(sorted(self._unknown), verbose=self._config.option.verbose > 0)
         scanned = f"{len(self._scanned)} scanned"
         if found:
             tests = "1 test makes" if len(found) == 1 else f"{len(found)} tests make"

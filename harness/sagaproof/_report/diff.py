@@ -1,13 +1,14 @@
-"""Compare two reports by their problems, findings and grid cells, and render the difference as text."""
+"""Compare two reports by their problems, failure tables, findings and grid cells, and render the result."""
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator, Mapping
+from collections.abc import Container, Hashable, Iterable, Iterator, Mapping
 from typing import Final, Literal, NamedTuple
 
 from sagaproof._report.build.cells import COVERED
+from sagaproof._report.failure_table import outcome_key, row_lines
 from sagaproof._report.findings import finding_key
-from sagaproof._report.schema import GridCellPart, Part, ProblemPart, Report, ScenarioPart
+from sagaproof._report.schema import FailurePart, GridCellPart, Part, ProblemPart, Report, ScenarioPart
 from sagaproof._search.levels import is_at_least
 from sagaproof._validation import Field
 
@@ -56,17 +57,27 @@ class ProblemChange(Part):
     known: bool = False
 
 
+class RowChange(Part):
+    """A row with leftovers that only one of the failure tables has."""
+
+    scenario: str
+    row: FailurePart
+
+
 class Diff(Part):
     """The changes from an older report to a newer one.
 
     A cell is newly violated even if it did not exist before. It is newly uncovered if its step still exists,
     and gone otherwise. A problem or finding counts as fixed only if it was searched for again. A problem is
     also new if it has spread to other operations. `apart` lists differences in shards and settings.
+    A row is fixed if its failure was tried again and leaves less behind. Rows do not affect the exit code.
     """
 
     schema_: Literal["sagaproof-diff/1"] = Field(default=DIFF_SCHEMA, alias="schema")
     new_problems: tuple[ProblemChange, ...] = ()
     fixed_problems: tuple[ProblemChange, ...] = ()
+    new_rows: tuple[RowChange, ...] = ()
+    fixed_rows: tuple[RowChange, ...] = ()
     newly_violated: tuple[CellChange, ...] = ()
     no_longer_violated: tuple[CellChange, ...] = ()
     newly_covered: tuple[CellChange, ...] = ()
@@ -125,6 +136,8 @@ def difference(old: Report, new: Report) -> Diff:
         fixed_problems=tuple(
             change for name in comparable for change in _fixed_problems(was[name], now[name], uncovered)
         ),
+        new_rows=tuple(_new_rows(old, new)),
+        fixed_rows=tuple(_fixed_rows(old, new)),
         newly_violated=changes(at for at, (before, after) in bad.items() if after and not before),
         no_longer_violated=changes(
             at for at, (before, after) in bad.items() if before and not after and seen[at][1]
@@ -142,6 +155,52 @@ def difference(old: Report, new: Report) -> Diff:
         gone_scenarios=tuple(name for name in was if name not in now),
         apart=tuple(text for name in was if name in now for text in _setup_differences(was[name], now[name])),
     )
+
+
+def _subject_of(row: FailurePart, scenario: ScenarioPart) -> Hashable:
+    """Identify the call of a row. An audit may choose another test for the same action."""
+    return (row.action or scenario.name, row.script, row.fails)
+
+
+def _new_rows(old: Report, new: Report) -> Iterator[RowChange]:
+    known: dict[Hashable, set[str]] = {}
+    for part in old.scenarios:
+        for row in part.failures:
+            known.setdefault((_subject_of(row, part), outcome_key(row)), set()).update(row.faults)
+    for part in new.scenarios:
+        for row in part.failures:
+            earlier = known.get((_subject_of(row, part), outcome_key(row)), set())
+            faults = tuple(fault for fault in row.faults if fault not in earlier)
+            if row.has_leftovers and faults:
+                yield RowChange(scenario=part.name, row=row.model_copy(update={"faults": faults}))
+
+
+def _fixed_rows(old: Report, new: Report) -> Iterator[RowChange]:
+    tables: dict[Hashable, list[FailurePart]] = {}
+    for part in new.scenarios:
+        for row in part.failures:
+            tables.setdefault(_subject_of(row, part), []).append(row)
+    for part in old.scenarios:
+        for row in part.failures:
+            # A fix may cover only some faults of a row, such as the rejection and not the timeout.
+            faults = [
+                one for one in row.faults if _is_better(row, one, tables.get(_subject_of(row, part), []))
+            ]
+            if row.has_leftovers and faults:
+                yield RowChange(scenario=part.name, row=row.model_copy(update={"faults": tuple(faults)}))
+
+
+def _is_better(old: FailurePart, fault: str, rows: list[FailurePart]) -> bool:
+    """Whether a fault was injected again, and does less harm in each of its rows."""
+    tried = [row for row in rows if fault in row.faults]
+    for row in tried:
+        before, after = set(old.stays), set(row.stays)
+        if old.second is not None and row.second is not None and row.second.ending == old.second.ending:
+            before.update(f"again {name}" for name in (*old.second.duplicates, *old.second.skips))
+            after.update(f"again {name}" for name in (*row.second.duplicates, *row.second.skips))
+        if row.has_leftovers and not after < before:
+            return False
+    return bool(tried)
 
 
 def _cells(scenarios: Iterable[ScenarioPart]) -> dict[_CellKey, GridCellPart]:
@@ -259,6 +318,8 @@ def diff_lines(diff: Diff) -> Iterator[str]:
     """Render a diff: the problems, then the other regressions, then the improvements."""
     yield from _problem_lines("new problems", diff.new_problems)
     yield from _problem_lines("fixed problems", diff.fixed_problems)
+    yield from _row_lines("new rows of the failure table", diff.new_rows)
+    yield from _row_lines("fixed rows of the failure table", diff.fixed_rows)
     yield from _finding_lines("new findings", diff.new_findings)
     yield from _cell_lines("newly violated", diff.newly_violated)
     yield from _cell_lines("newly uncovered", diff.newly_uncovered)
@@ -277,6 +338,8 @@ def _headline(diff: Diff) -> str:
     counts = (
         (len(diff.new_problems), "new problems"),
         (len(diff.fixed_problems), "problems fixed"),
+        (len(diff.new_rows), "new rows"),
+        (len(diff.fixed_rows), "rows fixed"),
         (len(diff.new_findings), "new findings"),
         (len(diff.newly_violated), "cells newly violated"),
         (len(diff.newly_uncovered), "newly uncovered"),
@@ -296,6 +359,13 @@ def _problem_lines(title: str, found: tuple[ProblemChange, ...]) -> Iterator[str
         if one.operations:
             yield f"    at {', '.join(one.operations)}"
         yield f"    {one.replay}"
+
+
+def _row_lines(title: str, found: tuple[RowChange, ...]) -> Iterator[str]:
+    if found:
+        yield f"{title}: {len(found)}"
+    for one in found:
+        yield from (f" {line}" for line in row_lines(one.row))
 
 
 def _finding_lines(title: str, found: tuple[FindingChange, ...]) -> Iterator[str]:

@@ -449,6 +449,59 @@ class WarningPart(Part):
     replay: str
 
 
+class SecondAttemptPart(Part):
+    """The same request again, after a failure. `ending` says what its caller sees, or why that is unknown.
+
+    Of the writes that stayed, it creates a second object for the `duplicates`, and sends the `repeats` again.
+    Neither attempt leaves the `skips`. It `is_canned` unless the mocks are known to keep state.
+    """
+
+    ending: str
+    duplicates: tuple[str, ...] = ()
+    repeats: tuple[str, ...] = ()
+    skips: tuple[str, ...] = ()
+    is_canned: bool = False
+
+
+class FailurePart(Part):
+    """A row of the failure table: one outcome when the call `fails`, at `site`, with any of the `faults`.
+
+    `step` is the number of that call, and `action` the function or route of an audit. The writes in `stays`
+    are in place afterwards, those in `undone` were compensated, those in `afterwards` belong to the error
+    path, and the `missing` ones were not made. `caller` says how the saga ends, and `errors` has the classes
+    that it raises. The row `is_guessed` if the calls that stay are only assumed to be writes, and it
+    `is_doubtful` if it depends on an assumption about the way in which a mock fails.
+
+    The `state` is "left" if a write stays that the saga saw succeed, "unconfirmed" if only writes stay that
+    it saw fail, "clean" if none stays, and "completed" if the saga got over the failure.
+    """
+
+    action: str = ""
+    script: str
+    step: int
+    fails: str
+    site: str
+    faults: tuple[str, ...]
+    state: Literal["left", "unconfirmed", "clean", "completed"]
+    stays: tuple[str, ...]
+    undone: tuple[str, ...]
+    afterwards: tuple[str, ...]
+    missing: tuple[str, ...]
+    caller: str
+    errors: tuple[str, ...]
+    is_logged: bool
+    is_doubtful: bool
+    is_guessed: bool
+    second: SecondAttemptPart | None
+    plan: str
+    replay: str
+
+    @property
+    def has_leftovers(self) -> bool:
+        """Whether the failure leaves a write behind."""
+        return self.state in {"left", "unconfirmed"}
+
+
 class ReplayPart(Part):
     """The run of a replayed plan, whether or not it has findings."""
 
@@ -518,7 +571,7 @@ class ScenarioPart(Part):
     `unchecked` names gaps that do not fail a test, such as database writes or a flaky finding, with details
     in `notes`. `examples` is set for an `AgentMachine`, which runs that many generated examples and searches
     no set of plans completely. `notes`, `unchecked`, `incomplete`, `errors` and `gaps` are derived from
-    `notices`.
+    `notices`. `failures` is the failure table, which has no effect on the status.
     """
 
     name: str
@@ -553,6 +606,7 @@ class ScenarioPart(Part):
     warnings: tuple[WarningPart, ...] = ()
     examples: int | None = None
     notices: tuple[NoticePart, ...] = ()
+    failures: tuple[FailurePart, ...] = ()
 
     @property
     def level(self) -> str:

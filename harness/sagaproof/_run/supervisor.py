@@ -33,6 +33,7 @@ from sagaproof._sandbox.virtual_loop import LoopReport, run_async, run_on_curren
 
 Steps = Coroutine[Any, Any, Ending]
 
+REQUEST_END: Final = Point("request.end", 1)
 _DELIVERIES_MAX: Final = 4
 
 _PRECEDENCE: Final = {None: 3, Claim.COMPLETED: 2, Claim.ESCALATED: 1}
@@ -133,7 +134,8 @@ class Supervisor:
             actor.process.restart(self._env.threads_left)
             self._run_process(drive_again)
             return
-        state.log.append(Ended(state.clock.elapsed, self._of_all_deliveries(ending)))
+        best = self._of_all_deliveries(ending)
+        state.log.append(Ended(state.clock.elapsed, best, None if best is ending else ending))
         actor.events.mark_end()
         self._deliver_late()
 
@@ -146,7 +148,9 @@ class Supervisor:
         is_repeated = ending.claim is Claim.RAISED and getattr(self._driver, "repeats_failures", True)
         if is_repeated and _may_succeed_later(log[max(earlier, default=0) :]):
             return len(earlier) + 1 < _DELIVERIES_MAX
-        return not earlier and self.gate.choose(Point("request.end", 1), REDELIVERED)
+        if earlier:
+            return False
+        return getattr(self._driver, "always_redelivers", False) or self.gate.choose(REQUEST_END, REDELIVERED)
 
     def _of_all_deliveries(self, last: Ending) -> Ending:
         if not self._redelivers:

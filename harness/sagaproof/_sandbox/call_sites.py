@@ -136,6 +136,11 @@ def stacks() -> dict[int, FrameType]:
                 gc.enable()
 
 
+def is_in_foreign_module(frame: FrameType) -> bool:
+    """Rule out most frames quickly, without the audit event of an access to `f_code`."""
+    return _verdicts[frame.f_globals.get("__file__")]
+
+
 def is_of_user(frame: FrameType) -> bool:
     """Whether a frame belongs to neither sagaproof, nor the standard library, nor an installed package."""
     return not _is_foreign(frame.f_code.co_filename)

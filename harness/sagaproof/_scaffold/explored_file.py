@@ -33,11 +33,13 @@ _MODULE_HOOKS: Final = frozenset(
 _MAX_NAME_LENGTH: Final = 60
 
 
-def path_for(item: pytest.Function) -> Path:
+def path_for(item: pytest.Function, action: str = "") -> Path:
     """Return a path next to the test that pytest collects, such as `test_orders_saga_checkout.py`."""
     names = [*(node.name for node in _classes(item)), item.originalname]
     words = "_".join(re.sub(r"^[Tt]est_?", "", name) for name in names).lower()
     label, stem = re.sub(r"\W", "_", words)[:_MAX_NAME_LENGTH], re.sub(r"\W", "_", item.path.stem)
+    if action:
+        label += "_" + re.sub(r"\W+", "_", action.lower())[-_MAX_NAME_LENGTH:]
     options = [f"{stem}_saga_{label}.py", f"saga_{label}_{stem}.py", f"test_saga_{label}.py"]
     patterns = item.config.getini("python_files")
     collected = (name for name in options if any(fnmatch(name, pattern) for pattern in patterns))
@@ -128,6 +130,11 @@ class ExploredFile:
             yield f"    key={quoted(service.key)},  # guess: the real service honours this header"
         if service.canned:
             yield "    canned=True,  # guess: undos and alerts that the test does not mock succeed"
+        if service.errors:
+            yield "    errors={  # guess: these functions fail as they do in your other tests"
+            for function, lines in service.errors.items():
+                yield f"        {quoted(function)}: [{', '.join(map(quoted, lines))}],"
+            yield "    },"
         if service.reads:
             yield f"    reads=[{', '.join(map(quoted, service.reads))}],  # guess: these change nothing"
         if not service.writes:
@@ -144,15 +151,16 @@ class ExploredFile:
         yield ")"
 
     def _decorator(self, saga: str, systems: list[str]) -> Iterator[str]:
-        others = self._saga.other_writes
-        reason = (
-            f"makes the most writes; {others} outside it get no faults" if others else "makes all the writes"
-        )
         yield f"{self._names['explored']} = {self._names['explore']}("
-        yield f"    saga={saga},  # guess: this call {reason}"
+        yield f"    saga={saga},"
+        if self._saga.number > 1:
+            yield f"    saga_call={self._saga.number},  # the test calls it several times"
         yield f"    systems=[{', '.join(systems)}],"
         yield '    level="basic",  # once it passes, raise this to "standard", then to "strict"'
         inference = self._inference
+        if inference.families:
+            families = ", ".join(map(quoted, inference.families))
+            yield f"    families=[{families}],  # these faults reach your error handling too"
         if inference.claim:
             yield f"    claim={inference.claim.source},  # guess: anything else reports a failure"
         if inference.best_effort:
@@ -170,7 +178,16 @@ class ExploredFile:
             yield "    exclude={"
             yield from (f"        {quoted(cell)}: {quoted(why)}," for cell, why in inference.exclude.items())
             yield "    },"
+        yield from self._leftovers()
         yield ")"
+
+    def _leftovers(self) -> Iterator[str]:
+        if leftovers := self._inference.leftovers():
+            yield "    # These failures leave writes behind. Uncomment a line to fail until that is fixed."
+            yield "    no_leftovers={"
+            for plan, writes in leftovers.items():
+                yield f"        # {quoted(str(plan))}: [{', '.join(map(quoted, writes))}],"
+            yield "    },"
 
     def _case_filter(self) -> Iterator[str]:
         yield ""

@@ -30,12 +30,13 @@ class RecordedTest(NamedTuple):
     without_database: str | None
 
 
-def record_test(project: Path, nodeid: str, *, force: bool) -> RecordedTest:
+def record_test(project: Path, nodeid: str, action: str = "", *, force: bool) -> RecordedTest:
     """Record a test and return the explored test for it. Raises `UsageError`."""
     advice = "Pass a node id such as tests/test_orders.py::test_checkout; `pytest --saga-scan` lists some."
     if not nodeid or nodeid.startswith(("-", "@")):
         raise UsageError(f"{nodeid!r} is not a node id", advice=advice)
-    result, output = _pytest(project, "record-again" if force else "record", nodeid)
+    step = "record-again" if force else "record"
+    result, output = _pytest(project, step, f"--sagaproof-init-action={action}", nodeid)
     if result is None:
         raise UsageError(f"pytest could not run a test for {nodeid!r}", advice=f"{advice}\n\n{output}")
     if "error" in result:

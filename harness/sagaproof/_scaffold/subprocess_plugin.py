@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shlex
 import sys
 from collections.abc import Generator
 from pathlib import Path
@@ -12,6 +13,7 @@ from typing import Any
 import pytest
 
 from sagaproof._api.pytest_compat import uses_our_world
+from sagaproof._inference.actions import find_actions, select_action
 from sagaproof._inference.inference import Inference
 from sagaproof._inference.recorder import Recorder
 from sagaproof._inference.repeated_test import RepeatedTest, containment_for
@@ -26,6 +28,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     """Declare the options that the parent process passes."""
     parser.addoption("--sagaproof-init-step", choices=("record", "record-again", "verify"))
     parser.addoption("--sagaproof-init-result", type=Path)
+    parser.addoption("--sagaproof-init-action", default="")
 
 
 @pytest.hookimpl(wrapper=True)
@@ -89,13 +92,15 @@ def _selected(items: list[pytest.Item]) -> pytest.Function:
 
 
 def _record(item: pytest.Function) -> dict[str, Any]:
-    path = path_for(item)
+    label = item.config.getoption("sagaproof_init_action")
+    path = path_for(item, label)
     if os.path.lexists(path) and item.config.getoption("sagaproof_init_step") != "record-again":
         return {"path": str(path), "source": None, "found": []}
     with containment_for(item.config) as containment:
         test = RepeatedTest(item, containment)
         with test.contained():
-            recording = Recorder(test, frozenset(sys.modules)).record()
+            actions = find_actions(test, frozenset(sys.modules))
+            recording = Recorder(test, select_action(actions, label)).record()
     if test.error is not None:
         raise test.error
     inference = Inference(recording)
@@ -113,6 +118,8 @@ def _record(item: pytest.Function) -> dict[str, Any]:
         f"an error path that tries to {attempt}; mock that, because the explored test will not stop it"
         for attempt in test.attempts
     ]
+    others = [action.label for action in actions if action.label and action is not saga]
+    found += [f"another call with writes; explore it with --action {shlex.quote(one)}" for one in others]
     if recording.database_error:
         found.append(f"commits to a database, which is left out because {recording.database_error}")
     source = ExploredFile(item, inference).source()

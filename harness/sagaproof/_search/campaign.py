@@ -19,6 +19,7 @@ from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import PointClass
 from sagaproof._problems.cause import Cause
+from sagaproof._search.consequences import Row
 from sagaproof._search.settings import Settings
 
 
@@ -186,7 +187,7 @@ class Campaign:
 
     `seconds` is real time. `notices` has the notes, gaps and harness errors. `warnings` has the smallest run
     that shows each surfaced failure. `sample` is set for an `AgentMachine`, and `engine` for a workflow with
-    activities.
+    activities. `rows` has the unmerged rows of the failure table, each with its script.
     """
 
     name: str
@@ -208,6 +209,7 @@ class Campaign:
     occurrences: list[Occurrence] = field(default_factory=list)
     sample: Sample | None = None
     engine: str = ""
+    rows: list[tuple[str, Row]] = field(default_factory=list)
 
     @property
     def runs(self) -> int:

@@ -95,6 +95,15 @@ class Collector:
             return
         self._count_verdicts(store.script.name, result)
         self.add_findings(result, store)
+        if result.row is not None:
+            self.campaign.rows.append((store.script.name, result.row))
+
+    def record_required(self, result: RunResult, store: ResultStore) -> None:
+        """Record a run outside the search. It covers no cell, since most checks were not applied."""
+        for slug, count in self._run_checks:
+            count.violated += slug in result.violations
+            count.held += slug in result.passed
+        self.add_findings(result, store)
 
     def _count_verdicts(self, script: str, result: RunResult) -> None:
         for slug, count in self._run_checks:

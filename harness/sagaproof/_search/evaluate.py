@@ -10,6 +10,7 @@ from sagaproof._checks.protocol import RunName
 from sagaproof._drivers.protocol import engine_of
 from sagaproof._model.history import History
 from sagaproof._search.candidates import Candidates, cells_of
+from sagaproof._search.consequences import row_of
 from sagaproof._search.coverage import Coverage
 from sagaproof._search.facts import FactAccumulator
 from sagaproof._search.fingerprints import Fingerprint, fingerprint_of, signature
@@ -104,6 +105,8 @@ class Evaluator:
             causes,
             self.candidates.choices(history),
             longer_plans(history, self._settings, has_problem=has_problem),
+            # Below strict, a second fault is in a compensation. At strict, there are too many pairs to list.
+            row=row_of(history, faults_max=2 if self._settings.profile.is_lenient else 1),
         )
 
     def retain(self, history: History) -> None:

@@ -39,6 +39,7 @@ from sagaproof._search.fault_free import (
 )
 from sagaproof._search.first_problem import EarlyReport, FirstProblem
 from sagaproof._search.frontier import Frontier, Job, Turn
+from sagaproof._search.no_leftovers import NoLeftovers
 from sagaproof._search.parallel.executor import LocalExecutor, Worker
 from sagaproof._search.parallel.selection import executor_for
 from sagaproof._search.pruning import Pruner
@@ -148,6 +149,7 @@ class Explorer:
                 )  # a failed audit reopens earlier levels
                 self._run_all(self._frontier.turns(self._depth, self._settings.runs_max - self._runs))
                 self._run_all(self._frontier.variant_turns())
+            self._run_required()
         except KeyboardInterrupt:
             collector.add(Notice("interrupted", "", "interrupted", fails=True))
             collector.mark_unfinished(self._depth)
@@ -166,6 +168,21 @@ class Explorer:
         collector.add(*self._runner.notices())
         collector.set_measurements(time.perf_counter() - began, code_of(self._runner))
         return collector.campaign
+
+    def _run_required(self) -> None:
+        """Run the plans of `no_leftovers=`, in the first script. The search may have left them out."""
+        check = next((one for one in self._worker.subject.checks if isinstance(one, NoLeftovers)), None)
+        if check is None:
+            return
+        evaluator = Evaluator(replace(self._worker.subject, checks=[check]), self._settings)
+        store = self._stores[self._scripts[0].name]
+        for plan in check.forbidden:
+            try:
+                store.lookup(plan)
+            except KeyError:
+                result = evaluator.evaluate(self._worker.history(store.script.name, plan))
+                store.add(result)
+                self._collector.record_required(result, store)
 
     def _require_own_databases(self) -> None:
         """Make the runs in this process if workers would write to the same database."""

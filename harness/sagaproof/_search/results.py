@@ -17,6 +17,7 @@ from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import PointClass
 from sagaproof._model.script import Script
 from sagaproof._problems.cause import Cause
+from sagaproof._search.consequences import Row
 from sagaproof._search.fingerprints import Fingerprint
 
 H = TypeVar("H", bound=Hashable)
@@ -44,6 +45,7 @@ class RunResult(NamedTuple):
         choices: The switches and redeliveries that can be added to the plan.
         longer: The plans in which its last fault lasts until a retry gives up.
         is_aborted: Whether the run was not judged. It then covers no cell.
+        row: Its row of the failure table, if it has one.
     """
 
     plan: Plan
@@ -61,6 +63,7 @@ class RunResult(NamedTuple):
     choices: tuple[Injection, ...] = ()
     longer: tuple[Plan, ...] = ()
     is_aborted: bool = False
+    row: Row | None = None
 
     def mistake_behind(self, slug: str) -> str:
         """Return the mistake that violated a check, or "" if the run was not diagnosed."""

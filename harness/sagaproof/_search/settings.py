@@ -153,6 +153,7 @@ class Settings(CampaignOptions):
         durations: How many attempts a fault lasts: any of "once", "twice" and "all". The default
             depends on the level.
         families: The fault families to use. A name with a plus, such as "+lie", adds to the defaults.
+            It may also be that of a single fault, such as "+refused".
         exclude: Faults not to inject.
         when: Conditions that restrict faults to certain calls.
         runs_max: The maximum number of runs. Remaining plans count as skipped.
@@ -215,7 +216,8 @@ class Settings(CampaignOptions):
                 raise UsageError(f"there is no duration {name!r}", advice=suggest(name, DURATIONS))
         known = {fault.family for fault in FAULTS.values()}
         for name in self.families:
-            if name.removeprefix("+") not in known:
+            is_fault = name.startswith("+") and name[1:] in FAULTS
+            if name.removeprefix("+") not in known and not is_fault:
                 raise UsageError(f"there is no fault family {name!r}", advice=suggest(name, known))
 
     def _apply_level(self) -> None:
@@ -325,14 +327,14 @@ class Settings(CampaignOptions):
         return tuple(
             fault
             for fault in FAULTS.values()
-            if (self.statuses == "all" or fault.representative is None)
+            if (self.statuses == "all" or fault.representative is None or f"+{fault.name}" in self.families)
             and not fault.is_choice
             and self._selects(fault)
         )
 
     def _selects(self, fault: Fault) -> bool:
         """Return whether the level and `families` select the fault."""
-        if f"+{fault.family}" in self.families:
+        if f"+{fault.family}" in self.families or f"+{fault.name}" in self.families:
             return True
         only = [name for name in self.families if not name.startswith("+")]
         if only and fault.family not in only:

@@ -21,6 +21,7 @@ from sagaproof._report.build.grid import cells_part, grid
 from sagaproof._report.build.notices import collapse_errors, notice_fields
 from sagaproof._report.build.problem import occurrence_part
 from sagaproof._report.build.tally import rows
+from sagaproof._report.failure_table import failure_part, merge_rows
 from sagaproof._report.formatting import PathShortener, one_line, printable
 from sagaproof._report.problems import group
 from sagaproof._report.redactor import Redactor
@@ -29,6 +30,7 @@ from sagaproof._report.schema import (
     CheckState,
     CodePart,
     ExclusionPart,
+    FailurePart,
     ReplayPart,
     Report,
     ScenarioPart,
@@ -109,6 +111,7 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
         fault_free=_history_digest(campaign.baseline),
         revision=None if stable else next(filter(None, map(os.environ.get, REVISION_NAMES)), None),
         warnings=_warnings(campaign),
+        failures=merge_rows(_failures(campaign, sites)),
         examples=None if campaign.sample is None else campaign.sample.examples,
         **notice_fields(_notices(campaign, sites), is_shard=shard is not None),
     )
@@ -148,6 +151,14 @@ def _warnings(campaign: Campaign) -> tuple[WarningPart, ...]:
         )
         for caveat, (script, plan) in sorted(campaign.warnings.items())
     )
+
+
+def _failures(campaign: Campaign, sites: PathShortener) -> Iterator[FailurePart]:
+    # With `redeliver=`, a fault may have been run both with and without a second attempt.
+    repeated = {(script, row.plan.faults) for script, row in campaign.rows if row.second is not None}
+    for script, row in campaign.rows:
+        if row.second is not None or (script, row.plan) not in repeated:
+            yield failure_part(row, sites, _replay(campaign, script, row.plan), script=script)
 
 
 def check_state(violated: int, held: int, *, applies: bool) -> CheckState:

@@ -14,6 +14,7 @@ from markupsafe import Markup
 from sagaproof._checks.mistakes import SEVERITIES
 from sagaproof._report.build.cells import GLYPHS
 from sagaproof._report.check_docs import effect_of
+from sagaproof._report.failure_table import HEADINGS, cells_of, leftovers_text
 from sagaproof._report.formatting import group_by_message, plural
 from sagaproof._report.html.finding import CardView, anchors, cards, outcome_text
 from sagaproof._report.html.grid import MEANINGS, grid_view, state_label
@@ -59,6 +60,8 @@ def as_html(report: Report) -> str:
         passes=group_by_message((one.name, line) for one in report.scenarios if (line := level_line(one))),
         script=Markup(script),  # noqa: S704  # our own file, with no report data in it
         script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
+        failure_headings=HEADINGS,
+        leftovers=leftovers_text(row for one in report.scenarios for row in one.failures),
         open_max=_OPEN_MAX,
         states=[(GLYPHS[state], state.value, text) for state, text in MEANINGS.items()],
     )
@@ -104,6 +107,8 @@ def _scenario_view(
         "checked": check_table(scenario.checks),
         "problems": problem_views(scenario, runs, anchor),
         "cards": runs,
+        "failures": [(row, cells_of(row)) for row in scenario.failures],
+        "leftovers": leftovers_text(scenario.failures),
         "grid": grid_view(scenario.grid, findings, anchor),
         "tally": [
             (row, _shares(row.run, row.pruned, row.after_failure, row.skipped - row.after_failure))

@@ -8,6 +8,7 @@ from functools import partial
 from sagaproof._report.baseline import mark_accepted
 from sagaproof._report.build.grid import cells_part
 from sagaproof._report.build.notices import notice_fields
+from sagaproof._report.failure_table import merge_rows
 from sagaproof._report.findings import exit_code
 from sagaproof._report.merge.counts import (
     best_checks,
@@ -116,6 +117,7 @@ def _combine(
             "cells": cells_part(grid),
             "excluded": tuple(excluded[key] for key in sorted(excluded)),
             "warnings": merge_warnings(one for part in parts for one in part.warnings),
+            "failures": merge_rows(row for part in parts for row in part.failures),
             "seconds": round(sum(seconds), 3) if seconds else None,
             "surplus": tuple(sorted({line for part in parts for line in part.surplus})),
         }

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from math import inf
 from typing import Final
 
 from sagaproof._checks.mistakes import SEVERITIES
+from sagaproof._report.failure_table import HEADINGS, cells_of, leftovers_text
 from sagaproof._report.findings import unmet_expectations
 from sagaproof._report.formatting import plural
 from sagaproof._report.problems import new_problems, problems_of
@@ -22,10 +24,10 @@ _ROWS_MAX: Final = 100
 _SPECIAL: Final = re.compile(r"([\\`*_\[\]|~>]|^[#+-])")
 
 
-def as_markdown(report: Report, *, bytes_max: int = BYTES_MAX) -> str:
+def as_markdown(report: Report, *, bytes_max: int = BYTES_MAX, has_all_rows: bool = False) -> str:
     """Render the summary, dropping and counting the least harmful problems that exceed `bytes_max`.
 
-    User data is escaped.
+    The failure tables get the room that is left, unless it `has_all_rows`. User data is escaped.
     """
     text = "\n".join([_headline(report), "", *_table(report), *_remarks(report)]) + "\n"
     ranked = sorted(
@@ -35,8 +37,27 @@ def as_markdown(report: Report, *, bytes_max: int = BYTES_MAX) -> str:
     for number, (problem, scenario) in enumerate(ranked):
         block = "\n".join(_block(problem, scenario)) + "\n"
         if len((text + block).encode()) + _RESERVED_BYTES > bytes_max:
-            return text + f"\n... and {plural(len(ranked) - number, 'more problem')}.\n"
+            text += f"\n... and {plural(len(ranked) - number, 'more problem')}.\n"
+            break
         text += block
+    room = inf if has_all_rows else bytes_max - _RESERVED_BYTES - len(text.encode())
+    return text + _failure_tables(report, room)
+
+
+def _failure_tables(report: Report, bytes_left: float) -> str:
+    """Render the rows that fit, and count the others."""
+    text, rows_left = "", sum(len(scenario.failures) for scenario in report.scenarios)
+    for scenario in report.scenarios:
+        head = f"\n**Failure table of {_code(scenario.name)}**\n\n| {' | '.join(HEADINGS)} | Replay |\n"
+        head += "| --- | --- | --- | --- | --- |\n"
+        for row in scenario.failures:
+            line = f"{head}| {' | '.join(map(_escaped, cells_of(row)))} | {_code(row.replay)} |\n"
+            bytes_left -= len(line.encode())
+            if bytes_left < 0:
+                return (
+                    f"{text}\nThe HTML and JSON reports have {plural(rows_left, 'more row')} of failures.\n"
+                )
+            text, head, rows_left = text + line, "", rows_left - 1
     return text
 
 
@@ -83,6 +104,8 @@ def _remarks(report: Report) -> Iterator[str]:
         words += [*(f"gap: {text}" for text in one.incomplete), *unmet_expectations(one)]
         texts += [f"✘ {one.name}: {text}" for text in words]
         texts += [f"{one.name}: warning: {warning.text}" for warning in one.warnings]
+    if leftovers := leftovers_text(row for one in report.scenarios for row in one.failures):
+        texts.insert(0, f"{leftovers}; see the failure tables")
     if texts:
         yield ""
         yield from (f"- {_escaped(text)}" for text in texts[:_ROWS_MAX])

@@ -1,0 +1,171 @@
+"""The rows of the failure table for recorded runs, whose services have no declarations.
+
+A row depends only on its own run and the fault-free one, so that its replay shows the same.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from sagaproof._inference.outcomes import describe_result
+from sagaproof._inference.recording import Call, Recording, Run
+from sagaproof._inference.services import has_key
+from sagaproof._inference.undos import new_ids, reverses
+from sagaproof._inference.write_watcher import is_guessed_write
+from sagaproof._model import history as model
+from sagaproof._model.cached import cached
+from sagaproof._model.claim import Ending
+from sagaproof._model.effect import Effect
+from sagaproof._model.fault_table import REDELIVERED
+from sagaproof._model.history import History
+from sagaproof._model.plan import Injection, Plan
+from sagaproof._run.supervisor import REQUEST_END
+from sagaproof._search.consequences import Consequences, Row, SecondAttempt
+from sagaproof._wire.normalize import plain
+
+SECOND_ATTEMPT: Final = Injection(REQUEST_END, REDELIVERED)
+"""The part of a plan that makes its replay that of a row."""
+
+
+def rows_of(recording: Recording) -> Iterator[Row]:
+    """Yield the row of each run that has one."""
+    for run in recording.faulted:
+        if not run.history.is_aborted and (row := RecordedConsequences(run, recording.fault_free).row()):
+            yield row
+
+
+def shortest_plan(history: History) -> Plan:
+    """Return the plan of a run without the durations of faults that were not retried."""
+    return Plan(one._replace(times=1) if history.injected[one] == 1 else one for one in history.plan)
+
+
+class RecordedConsequences(Consequences):
+    """Reads the requests and responses of a run in place of declarations."""
+
+    def __init__(self, run: Run, fault_free: Run) -> None:
+        self._run, self._fault_free = run, fault_free
+        calls = [*fault_free.calls, *run.calls, *(run.again.calls if run.again else ())]
+        # The effect of an attempt shares the arguments of its event.
+        self._calls = {id(call.event.args): call for call in calls if call.event is not None}
+        super().__init__(run.again.history if run.again else run.history, fault_free.history)
+
+    def call_of(self, effect: Effect) -> Call | None:
+        """Return the request that had an effect, or None for a commit."""
+        return self._calls.get(id(effect.args))
+
+    def is_write(self, effect: Effect) -> bool:
+        """Leave out queries that are sent like writes, and refusals with the status of a success."""
+        call = self.call_of(effect)
+        return call is None or (call.is_write and not call.failure)
+
+    def is_usual(self, effect: Effect) -> bool:
+        """Tell a step from a write of the error path with the same operation, such as a failed status."""
+        call = self.call_of(effect)
+        if call is None:
+            return super().is_usual(effect)
+        alike = (one for one in self._fault_free.calls if one.endpoint == call.endpoint)
+        return any(
+            one.callers == call.callers or (one.event and one.event.args == effect.args) for one in alike
+        )
+
+    def is_creation(self, effect: Effect) -> bool:
+        """Whether a write without a key has returned the id of a new object."""
+        call = self.call_of(effect)
+        if call is None or call.is_update or has_key(call):
+            return False
+        ids = new_ids(call)
+        if self._keeps_state(call):  # a service may return the object of the first attempt
+            ids = ids.difference(*map(new_ids, self._run.calls))
+        return bool(ids)
+
+    @cached
+    def _undo_of(self) -> dict[int, int]:
+        """For each effect that a later one reverses, the id of that one."""
+        undo_of: dict[int, int] = {}
+        earlier: dict[int, Call] = {}
+        for effect in filter(self.is_write, self.first.effects):
+            if (call := self.call_of(effect)) is None:
+                continue
+            undone = reverses(call, earlier, is_error_path=not self.is_usual(effect))
+            for number in undone:
+                undo_of[number] = effect.id
+                del earlier[number]
+            if not undone:
+                earlier[effect.id] = call
+        return undo_of
+
+    def is_undo(self, effect: Effect) -> bool:
+        """Whether a write reverses an earlier one."""
+        return effect.id in self._undo_of.values()
+
+    def is_undone(self, effect: Effect) -> bool:
+        """Whether a later write reverses this one."""
+        return effect.id in self._undo_of
+
+    def name_of(self, call: model.Call) -> str:
+        """Name a read by its route, since all reads of a service are one operation."""
+        if call.operation.writes:
+            return super().name_of(call)
+        return f"{call.operation.system} {self._calls[id(call.first.args)].route}"
+
+    def result_of(self, ending: Ending) -> str:
+        """Describe the value that an attempt has returned."""
+        again = self._run.again
+        returned = self._run.returned if again is None or ending is self.first.ending else again.returned
+        return describe_result(returned[0], self._fault_free.returned) if returned else "returns"
+
+    def is_success(self) -> bool:
+        """Whether the first attempt returns what the fault-free one does."""
+        usual = self._fault_free.returned
+        if not usual or not self._run.returned or not all(map(self.is_usual, self._writes)):
+            return False
+        return self.result_of(self.first.ending) == describe_result(usual[0], usual)
+
+    def row(self) -> Row | None:
+        """Return the row, with the plan that replays it."""
+        row = super().row()
+        if row is None:
+            return None
+        calls = [self.call_of(effect) for effect in self.stays]
+        is_guessed = bool(calls) and all(call and is_guessed_write(call.request.target) for call in calls)
+        return row._replace(plan=shortest_plan(self.history).plus(SECOND_ATTEMPT), is_guessed=is_guessed)
+
+    def second_attempt(self) -> SecondAttempt:
+        """Describe the second attempt, as far as the test's mocks allow."""
+        assert self._run.again is not None
+        calls = self._run.again.calls
+        canned = [call for call in calls if not call.request.target.is_mail and not self._keeps_state(call)]
+        second = super().second_attempt()._replace(is_canned=bool(canned))
+        goes_wrong = second.skips or self.last_ending.how != "returned"
+        if goes_wrong and not self._has_usual_responses(canned):
+            return SecondAttempt("unknown, because the test's mocks do not repeat their responses")
+        return second
+
+    def _has_usual_responses(self, calls: list[Call]) -> bool:
+        """Whether mocks respond as in the first attempt, and have neither run out nor gone on in a list."""
+        firsts = {call.endpoint: call for call in reversed(self._run.calls) if call.response is not None}
+        for call in calls:
+            first = firsts.pop(call.endpoint, call)
+            if not call.is_mocked or _response_of(call) != _response_of(first):
+                return False
+        return True
+
+    def _keeps_state(self, call: Call) -> bool:
+        return call.keeps_state or call.address in self._stateful
+
+    @cached
+    def _stateful(self) -> set[str]:
+        """The services that gave a repeated request a response which no first attempt gets."""
+        answered = [call for call in self._run.calls if call.response is not None]
+        known = set(map(_response_of, [*answered, *self._fault_free.calls]))
+        endpoints = {call.endpoint for call in answered}
+        repeated = [call for call in (self._run.again or self._run).calls if call.endpoint in endpoints]
+        return {call.address for call in repeated if call.response and _response_of(call) not in known}
+
+
+def _response_of(call: Call) -> str:
+    response = call.response
+    if response is None:
+        return ""
+    return f"{call.address} {response.status} {hash(response.body or repr(plain(response.value)))}"
