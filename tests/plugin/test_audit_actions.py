@@ -220,3 +220,27 @@ def test_a_test_that_needs_new_data_in_each_run_gets_it(example):
     """
     project = project_of(example, body, GUESTS, "import faker\nFAKE, TAKEN = faker.Faker(), set()")
     project.run(*AUDIT).came_to(1, passed=1).audited(problems=1, sites=1)
+
+
+def test_an_action_without_a_verdict_keeps_its_rows_and_its_baseline(example):
+    project = project_of(
+        example, "rooms.prepare()\nrooms.change(True)", "def prepare():\n    send('/a')\n    send('/b')"
+    )
+    known = project.run(*AUDIT, "--saga-write-baseline=known.toml").text("known.toml")
+    known = known.replace('reason = ""', 'reason = "accepted"')
+    conftest = """
+        import pytest
+        from sagaproof._audit.rounds import Rounds
+
+        def pytest_configure(config):
+            patch = pytest.MonkeyPatch()
+            patch.setattr(Rounds, "_second_round", lambda *_: None)  # as if the time had run out
+            config.add_cleanup(patch.undo)
+    """
+    project = example({"known.toml": known, "conftest": conftest})
+    ran = project.run(
+        *AUDIT, "--saga-baseline=known.toml", "--saga-write-baseline=known.toml", "--saga-report=out"
+    )
+    ran.came_to(5, passed=1).audited(sites=0, unexplored=3, leftovers=2).prints_line("3 ", "no verdict")
+    assert "rooms.post_b.1=422" in ran.text("out/report.html")
+    assert ran.text("known.toml").count('accepted"') == known.count('accepted"') == 2

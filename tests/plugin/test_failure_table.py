@@ -241,3 +241,42 @@ def test_one_edited_line_of_a_kept_test_makes_its_row_fail(example):
     project.run(kept.name, apart=True).came_to(0, passed=1)
     kept.write_text(kept.read_text().replace(f'# "{MAIL}.1=422"', f'"{MAIL}.1=422"'))
     project.run(kept.name, apart=True).came_to(1, failed=1).says("[no-leftovers]", INVOICE)
+
+
+# Cells --------------------------------------------------------------------------------------------------
+
+
+def test_a_repeated_deletion_is_listed_and_a_usual_log_record_is_not(example):
+    app = """
+        def run():
+            logging.error("an unrelated record")
+            send("GET", "billing.test/invoices")
+            send("DELETE", "billing.test/invoices/in_0")
+            send("GET", "billing.test/invoices")
+            send("POST", "billing.test/invoices", order=7)
+    """
+    ran = audit(example, app)
+    row = row_of(ran, INVOICE, "422")
+    assert (row["second"]["repeats"], row["is_logged"]) == (["billing.delete_invoices"], False)
+    assert row_of(ran, "billing GET /invoices", "422")["stays"] == []
+    assert row_of(ran, "billing GET /invoices #2", "422")["stays"] == ["billing.delete_invoices"]
+
+
+def test_a_status_that_the_error_path_sets_does_not_stand_for_the_step(example):
+    app = """
+        def run():
+            send("POST", "billing.test/invoices", order=7)
+            try:
+                send("PATCH", "crm.test/orders/7", status="billed")
+            except requests.HTTPError:
+                send("PATCH", "crm.test/orders/7", status="failed")
+    """
+    row = row_of(audit(example, app), ORDERED, "422")
+    assert (row["state"], row["missing"], row["afterwards"]) == ("left", [ORDERED], [ORDERED])
+
+
+def test_a_row_says_what_it_assumes_about_mocks(example):
+    app = "def run(shelf, client):\n    shelf.tidy(7)\n    client.create_disk(7)\n    client.send_note(7)"
+    test = "from unittest.mock import Mock\nimport app\ndef test_run(): app.run(Mock(), Mock())"
+    ran = audit(example, app, test).says("shelf.tidy (if it writes), client.create_disk\n")
+    assert row_of(ran, "client.send_note", "422")["mocked_as"] == ["raises ToolError"]

@@ -115,18 +115,25 @@ class AuditedAction:
     def __init__(self, item: pytest.Function, action: Action, context: Context) -> None:
         self._item, self._action, self._context = item, action, context
         self._nodeid = relative_nodeid(item.config, item.nodeid)
+        self._scenario = name_of_action(item.nodeid, action.label)
         self._writes = {site_of(write).key: write for write in reversed(action.writes)}
         self.result = no_result(name_of_action(self._nodeid, action.label))
         self.states: dict[str, SiteState] = {}
         self.waits_for_others = self.is_postponed = False
         self.is_suspect = False
         """Whether a fault has met a handler or left something behind."""
+        self.cost = float("inf")
+        """The seconds that one fault at each call would take, for each site that only this action reaches."""
 
     def reject(self, keys: Collection[str], deadline: float) -> None:
         """Give some sites their first fault, before a time on the monotonic clock."""
         writes = [write for key, write in reversed(self._writes.items()) if key in keys]
-        with self._recorder(deadline) as (_, recorder):
-            self._note(recorder.reject(writes))
+        began = real_time.monotonic()
+        with self._recorder(deadline) as (test, recorder):
+            recording = recorder.reject(writes)
+            self._note(recording)
+            seconds_of_run = (real_time.monotonic() - began) / test.count
+            self.cost = seconds_of_run * len(recording.fault_free.calls) / len(keys)
 
     def explore(self, deadline: float) -> None:
         """Record all faults and judge them."""
@@ -167,7 +174,7 @@ class AuditedAction:
             gap = incomplete(
                 f"its faults were not judged: {self.result['reason'] or 'the audit ended first'}"
             )
-            campaign = Campaign(self.result["name"], self._settings(), (), notices=[gap])
+            campaign = Campaign(self._scenario, self._settings(), (), notices=[gap])
             self._publish(self._context.session.report_of(campaign), runs=self.result["runs"])
 
     def _settings(self) -> Settings:
@@ -257,7 +264,7 @@ class AuditedAction:
         self, test: RepeatedTest, recording: Recording, inference: Inference, deadline: float
     ) -> Campaign:
         options = self._context.session.options
-        name = name_of_action(self._item.nodeid, self._action.label)
+        name = self._scenario
         arguments = parse_arguments(inference.arguments(), inference.options(), name)
         exploration = Exploration(body=test.body, **arguments)
         settings = options.settings_for(exploration)

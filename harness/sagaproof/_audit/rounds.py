@@ -14,6 +14,9 @@ _SECONDS_OF_ONE_ACTION: Final = 60.0
 _SHARE_OF_ONE_ACTION: Final = 0.2
 """An action that is not the last may take the longer of these: some seconds, or a part of the time."""
 
+_WEIGHT_OF_SUSPECTS: Final = 5
+"""Cheap verdicts come first, but one on a handler or a leftover is worth this many others."""
+
 
 class Rounds:
     """The first round rejects each site once. The second records and judges all faults of each action.
@@ -79,7 +82,7 @@ class Rounds:
         return pending
 
     def _second_round(self, pending: list[AuditedAction]) -> None:
-        pending.sort(key=lambda audited: not audited.is_suspect)
+        pending.sort(key=lambda audited: audited.cost / (_WEIGHT_OF_SUSPECTS if audited.is_suspect else 1))
         for audited in pending:
             if not self._has_time():
                 break

@@ -10,14 +10,24 @@ from typing import Any, Final
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._inference.accepted import COMMIT, guess_accepted, unrecorded_faults
 from sagaproof._inference.guesses import unique_name
-from sagaproof._inference.outcomes import guess_claim
+from sagaproof._inference.outcomes import ClaimGuess, guess_claim, looks_successful
 from sagaproof._inference.recorded_rows import RecordedConsequences, shortest_plan
-from sagaproof._inference.recording import APPLIED_ERROR, ERROR_PAGE, REFUSED, Call, Recording, Run
+from sagaproof._inference.recording import (
+    APPLIED_ERROR,
+    ERROR_PAGE,
+    LOST,
+    OUTAGE,
+    REFUSED,
+    Call,
+    Recording,
+    Run,
+)
 from sagaproof._inference.repeats import accepted_repeats
 from sagaproof._inference.services import guess_services
 from sagaproof._inference.write_watcher import is_guessed_write
 from sagaproof._intercept.databases.declaration import database
 from sagaproof._model.claim import Claim
+from sagaproof._model.event import Called
 from sagaproof._model.plan import Plan
 from sagaproof._report.schema import ProblemPart
 from sagaproof._wire.endpoints import READ, endpoints_of
@@ -39,13 +49,33 @@ _RECORDS: Final = re.compile(
 
 _ABOUT_ROWS: Final = frozenset({Mistake.PIVOT_BEFORE_COMMIT, Mistake.ROWS_LEFT})
 
+_NEAREST_BASIC: Final = {REFUSED: OUTAGE, ERROR_PAGE: OUTAGE, APPLIED_ERROR: LOST}
+"""For a fault that level basic lacks, the one that has the same effect on the service."""
+
+
+def _further_faults(recording: Recording, claim: ClaimGuess | None) -> list[str]:
+    """Return those of these faults after which some run goes differently than after the basic one."""
+    conduct = {}
+    for run in recording.faulted:
+        if run.fault:
+            calls = [(called.point, called.args) for called in run.history.of(Called)]
+            ending = (run.history.ending.how, looks_successful(run, claim), run.states)
+            reports = (len(run.history.logs), run.reaction, run.passed_to)
+            conduct[run.history.plan[0].point, run.fault] = (calls, ending, reports)
+    differing = {
+        fault
+        for point, fault in conduct
+        if fault in _NEAREST_BASIC and conduct[point, fault] != conduct.get((point, _NEAREST_BASIC[fault]))
+    }
+    return sorted(differing)
+
 
 class Inference:
     """The declarations inferred from a recording. `services` and `names` are keyed by address.
 
     `tables` are the business tables, or None if no database is declared. `at_least_once` has the operations
     that may be repeated. Like `best_effort` and `exclude`, it maps each to the reason. `families`
-    adds the faults beyond level basic that meet a handler.
+    adds the faults beyond level basic that the code treats differently.
     """
 
     def __init__(self, recording: Recording, *, with_database: bool = True) -> None:
@@ -73,8 +103,7 @@ class Inference:
             for call, reason in accepted_repeats(recording)
             if self.services[call.address].can_be_duplicated(call)
         }
-        handled = {run.fault for run in recording.faulted if run.meets_handler}
-        self.families = [f"+{name}" for name in (REFUSED, ERROR_PAGE, APPLIED_ERROR) if name in handled]
+        self.families = [f"+{name}" for name in _further_faults(recording, self.claim)]
         calls = (call for run in (recording.fault_free, *recording.faulted) for call in run.calls)
         self._guessed = {self.operation_of(call) for call in calls if is_guessed_write(call.request.target)}
         self.tables: list[str] | None = None

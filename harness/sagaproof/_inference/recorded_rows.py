@@ -107,7 +107,10 @@ class RecordedConsequences(Consequences):
         """Name a read by its route, since all reads of a service are one operation."""
         if call.operation.writes:
             return super().name_of(call)
-        return f"{call.operation.system} {self._calls[id(call.first.args)].route}"
+        read = self._calls[id(call.first.args)]
+        alike = {one.point.n for one in self._run.calls if one.endpoint == read.endpoint}
+        number = sum(n <= read.point.n for n in alike)
+        return f"{call.operation.system} {read.route}" + (f" #{number}" if number > 1 else "")
 
     def result_of(self, ending: Ending) -> str:
         """Describe the value that an attempt has returned."""
@@ -127,16 +130,26 @@ class RecordedConsequences(Consequences):
         row = super().row()
         if row is None:
             return None
-        calls = [self.call_of(effect) for effect in self.stays]
-        is_guessed = bool(calls) and all(call and is_guessed_write(call.request.target) for call in calls)
-        return row._replace(plan=shortest_plan(self.history).plus(SECOND_ATTEMPT), is_guessed=is_guessed)
+        if (failed := self._run.failed_call) is not None and failed.callers[2:]:
+            step = failed.callers[-1]  # the two innermost lines are often those of a client
+            row = row._replace(site=f"{row.site} < {step.code.co_filename}:{step.line}")
+        calls = ((effect, self.call_of(effect)) for effect in self.stays)
+        guessed = self._names(
+            effect for effect, call in calls if call and is_guessed_write(call.request.target)
+        )
+        plan = shortest_plan(self.history).plus(SECOND_ATTEMPT)
+        return row._replace(plan=plan, guessed=guessed, mocked_as=self._run.mocked_as)
 
     def second_attempt(self) -> SecondAttempt:
         """Describe the second attempt, as far as the test's mocks allow."""
         assert self._run.again is not None
         calls = self._run.again.calls
         canned = [call for call in calls if not call.request.target.is_mail and not self._keeps_state(call)]
-        second = super().second_attempt()._replace(is_canned=bool(canned))
+        # If no row tells it that there is nothing to do, a mock may have, such as a used-up generator.
+        is_unexplained = (
+            not calls and not self.first.commits and not all(map(self._keeps_state, self._run.calls))
+        )
+        second = super().second_attempt()._replace(is_canned=bool(canned) or is_unexplained)
         goes_wrong = second.skips or self.last_ending.how != "returned"
         if goes_wrong and not self._has_usual_responses(canned):
             return SecondAttempt("unknown, because the test's mocks do not repeat their responses")

@@ -18,6 +18,7 @@ from sagaproof._inference.write_watcher import WriteWatcher
 from sagaproof._intercept.databases.declaration import database
 from sagaproof._intercept.databases.system import Database
 from sagaproof._intercept.dispatcher import Dispatcher
+from sagaproof._intercept.function_calls import chosen_forms
 from sagaproof._intercept.mocks.sequences import rewindable_responses
 from sagaproof._intercept.network_guard import LeakGuard
 from sagaproof._intercept.world_handle import WorldHandle
@@ -149,6 +150,7 @@ class RecordedRuns:
             passed_to=reactions.passed_to,
             states=states_of(self.host.entry.arguments),
             earlier_states=self._earlier_states,
+            mocked_as=tuple(sorted(chosen_forms())),
         )
 
     def _keep_result(self, result: object) -> bool:

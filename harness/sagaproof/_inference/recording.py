@@ -120,7 +120,8 @@ class Run(NamedTuple):
     it. `passed_to` names what was given the failed response instead: a mock, or the caller. `states` are
     expressions such as `order.status == "paid"` that hold for the arguments of the saga when it ends.
     `earlier_states` held at its last failure, or else at its start. It `meets_handler` unless its failure
-    went straight to the caller. All of this describes the first attempt, and `again` the second.
+    went straight to the caller. `mocked_as` says how mocks of unknown clients were made to fail.
+    All of this describes the first attempt, and `again` the second.
     """
 
     history: History
@@ -130,6 +131,7 @@ class Run(NamedTuple):
     passed_to: str
     states: frozenset[str]
     earlier_states: frozenset[str]
+    mocked_as: tuple[str, ...]
     meets_handler: bool
     again: Repetition | None
 

@@ -134,6 +134,9 @@ class FunctionCall(NamedTuple):
 
     def _note_doubt(self, number: int | None, form: Form) -> None:
         """Note if the rest of the run depends on something that the form of a failure only guesses."""
+        if form.basis != "known" or self.client.wrapper is not None:
+            raised = type(form.error).__name__
+            chosen_forms().add("returns a value" if form.error is None else f"raises {raised}")
         if form.basis == "partial":
             doubts()[number] = "the real function handles a failure in a way that its mock cannot show"
         elif form.basis != "known" and form.error is not None:
@@ -152,6 +155,11 @@ def evidence_for(request: Request) -> dict[str, list[str]]:
 def doubts() -> dict[int | None, str]:
     """Return why the current run may differ from production, by the number of the call that failed."""
     return RUN_STATE.setdefault(__name__, {})  # type: ignore[no-any-return]
+
+
+def chosen_forms() -> set[str]:
+    """Return how mocks have failed in the current run, where no known client has decided that."""
+    return RUN_STATE.setdefault(f"{__name__}.forms", set())  # type: ignore[no-any-return]
 
 
 def is_awaitable(value: object) -> bool:

@@ -13,6 +13,7 @@ from sagaproof._search.collector import plan_size
 from sagaproof._search.consequences import Row
 
 HEADINGS: Final = ("If this call fails", "What stays", "What the caller sees", "What a second attempt does")
+_UNITED: Final = ("faults", "errors", "mocked_as")
 _STATES: Final = ("left", "unconfirmed", "clean", "completed")
 
 
@@ -38,8 +39,8 @@ def merge_rows(rows: Iterable[FailurePart]) -> tuple[FailurePart, ...]:
     for row in sorted(rows, key=lambda row: (row.script, row.step, plan_size(Plan.parse(row.plan).faults))):
         key = outcome_key(row)
         known = merged.get(key, row)
-        faults, errors = sorted({*known.faults, *row.faults}), sorted({*known.errors, *row.errors})
-        merged[key] = known.model_copy(update={"faults": tuple(faults), "errors": tuple(errors)})
+        unions = {name: tuple(sorted({*getattr(known, name), *getattr(row, name)})) for name in _UNITED}
+        merged[key] = known.model_copy(update=unions)
     return tuple(merged.values())
 
 
@@ -49,7 +50,7 @@ def importance(row: FailurePart) -> tuple[object, ...]:
     loses_work = bool(second.skips) and not second.is_canned
     return (
         _STATES.index(row.state),
-        row.is_guessed or row.is_doubtful,
+        row.guessed == row.stays or row.is_doubtful,
         len(Plan.parse(row.plan).faults),
         not (second.duplicates or loses_work),
         not row.missing,
@@ -73,7 +74,11 @@ def cells_of(row: FailurePart) -> Cells:
     caller = f"{row.caller} {' or '.join(row.errors)}".rstrip()
     if row.is_logged:
         caller += "; an error is logged"
-    if row.is_doubtful:
+    if row.mocked_as and row.mocked_as == tuple(f"raises {name}" for name in row.errors):
+        caller += " (if the mocked call raises that)"
+    elif row.mocked_as:
+        caller += f" (if the mocked call {' or '.join(row.mocked_as)})"
+    elif row.is_doubtful:
         caller += " (if the call fails in the assumed form)"
     return Cells(
         f"{row.fails}{script} ({', '.join(row.faults)})", _stays_text(row), caller, _second_text(row)
@@ -83,9 +88,8 @@ def cells_of(row: FailurePart) -> Cells:
 def _stays_text(row: FailurePart) -> str:
     if row.state == "completed":
         return "all writes, as without the failure"
-    parts = [", ".join(row.stays) or "nothing"]
-    if row.is_guessed:
-        parts[0] += " (assumed to write)"
+    names = [f"{name} (if it writes)" if name in row.guessed else name for name in row.stays]
+    parts = [", ".join(names) or "nothing"]
     if row.undone:
         parts.append(f"undone: {', '.join(row.undone)}")
     if row.afterwards:

@@ -469,8 +469,8 @@ class FailurePart(Part):
     `step` is the number of that call, and `action` the function or route of an audit. The writes in `stays`
     are in place afterwards, those in `undone` were compensated, those in `afterwards` belong to the error
     path, and the `missing` ones were not made. `caller` says how the saga ends, and `errors` has the classes
-    that it raises. The row `is_guessed` if the calls that stay are only assumed to be writes, and it
-    `is_doubtful` if it depends on an assumption about the way in which a mock fails.
+    that it raises. Of `stays`, the `guessed` calls are only assumed to be writes. `mocked_as` says how an
+    audit has failed the mock of an unknown client. The row `is_doubtful` if a handler depends on a guess.
 
     The `state` is "left" if a write stays that the saga saw succeed, "unconfirmed" if only writes stay that
     it saw fail, "clean" if none stays, and "completed" if the saga got over the failure.
@@ -491,7 +491,8 @@ class FailurePart(Part):
     errors: tuple[str, ...]
     is_logged: bool
     is_doubtful: bool
-    is_guessed: bool
+    guessed: tuple[str, ...]
+    mocked_as: tuple[str, ...]
     second: SecondAttemptPart | None
     plan: str
     replay: str

@@ -160,7 +160,7 @@ class ExploredFile:
         inference = self._inference
         if inference.families:
             families = ", ".join(map(quoted, inference.families))
-            yield f"    families=[{families}],  # these faults reach your error handling too"
+            yield f"    families=[{families}],  # your code handles these in a way of their own"
         if inference.claim:
             yield f"    claim={inference.claim.source},  # guess: anything else reports a failure"
         if inference.best_effort:

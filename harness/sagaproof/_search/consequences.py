@@ -6,7 +6,7 @@ They are observations. No level, declaration of best effort or log record change
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from sagaproof._model.cached import cached
@@ -47,7 +47,8 @@ class Row(NamedTuple):
     is_logged: bool
     is_doubtful: bool
     second: SecondAttempt | None
-    is_guessed: bool = False
+    guessed: tuple[str, ...] = ()
+    mocked_as: tuple[str, ...] = ()
 
 
 def first_attempt(history: History) -> History:
@@ -83,6 +84,7 @@ class Consequences:
     def __init__(self, history: History, fault_free: History) -> None:
         self.history = history
         self.first = first_attempt(history)
+        self._usual_logs = Counter(record.site for record in fault_free.logs)
         self._usual = Counter(effect.full for effect in fault_free.effects if self.is_write(effect))
 
     def is_write(self, effect: Effect) -> bool:
@@ -197,7 +199,7 @@ class Consequences:
             missing=self._missing(self._writes),
             caller=self._caller(ending),
             errors=tuple(error.type for error in ending.errors[:1]),
-            is_logged=bool(self.first.logs),
+            is_logged=bool(Counter(record.site for record in self.first.logs) - self._usual_logs),
             is_doubtful=any(response.doubt for response in self.first.of(Responded)),
             second=None if self.first is self.history or self.state == "completed" else self.second_attempt(),
         )
@@ -205,6 +207,8 @@ class Consequences:
     def second_attempt(self) -> SecondAttempt:
         """Describe what follows the first attempt."""
         writes = list(filter(self.is_write, self.history.effects[len(self.first.effects) :]))
+        resent = list(self._resent())
+        writes += resent
         # A loop may go on where it has stopped, so only the writes beyond the usual number are repeated.
         staying = Counter(effect.full for effect in self.stays)
         surplus = (staying + Counter(effect.full for effect in writes) - self._usual) & staying
@@ -213,13 +217,24 @@ class Consequences:
             if surplus[effect.full]:
                 surplus[effect.full] -= 1
                 repeated.append(effect)
+        created = [effect for effect in repeated if effect not in resent and self.is_creation(effect)]
         ending = self.last_ending
         return SecondAttempt(
             " ".join([self._caller(ending), *(error.type for error in ending.errors[:1])]),
-            duplicates=self._names(filter(self.is_creation, repeated)),
-            repeats=self._names(effect for effect in repeated if not self.is_creation(effect)),
+            duplicates=self._names(created),
+            repeats=self._names(effect for effect in repeated if effect not in created),
             skips=self._missing([*self.stays, *filter(self.is_undo, self._writes), *writes]),
         )
+
+    def _resent(self) -> Iterator[Effect]:
+        """Yield the writes that the second attempt sends again to no effect, such as an equal `PUT`."""
+        began, history = self.first.ended_at, self.history
+        for call in history.calls:
+            last = call.arrivals[-1]
+            is_applied = any(history.applied_at[effect.id] > began for effect in call.effects)
+            if last.position > began and last.told is not None and last.told.ok and not is_applied:
+                request = (call.operation.full, last.called.args)
+                yield from [one for one in self._writes if (one.full, one.args) == request][:1]
 
     def _caller(self, ending: Ending) -> str:
         if ending.how == "returned":
