@@ -210,7 +210,7 @@ def _stale_entry_advice(known: Known, about: list[ScenarioPart]) -> str:
 def _is_exhaustive(scenario: ScenarioPart, known: Known) -> bool:
     """Return whether the absence of an entry's finding from this scenario is conclusive."""
     cut = scenario.replayed is not None or scenario.shard is not None or scenario.examples is not None
-    cut |= not scenario.tally  # an action that an audit has not judged
+    cut |= bool(scenario.incomplete) and not scenario.tally  # an action that an audit has not judged
     if cut or scenario.errors or not is_at_least(scenario.level, known.level or "strict"):
         return False
     has_one_fault = known.where is not None and len(_classes(known.where)) == 1
