@@ -441,3 +441,4 @@ def test_an_interrupt_is_named_as_the_reason(example, run):
     assert result.ret == pytest.ExitCode.INTERRUPTED
     result.stdout.fnmatch_lines(["*left when the audit was interrupted"])
     result.stdout.no_fnmatch_line("*time ran out*")
+    result.stdout.no_fnmatch_line("*--saga-seconds*")

@@ -197,7 +197,10 @@ class Audit:
         results = self._results
         for site in self._sites.all:
             untried = self._unfinished if self._sites.has_candidate(site) else SiteState.NO_PASSING_TEST
-            add_site(results, site.key, self._text_of(site), self._states.get(site.key, untried))
+            state = self._states.get(site.key, untried)
+            if state is SiteState.FAULTED and untried is SiteState.INTERRUPTED:
+                state = untried  # more time would not have given it a verdict
+            add_site(results, site.key, self._text_of(site), state)
         results["blocked"] = sorted({*results["blocked"], *(leak.host for leak in self._guard.leaks)})
         for attempt in self._containment.late_attempts:
             results["errors"].append(f"gap: stopped an attempt to {attempt}, after its run had ended")
