@@ -44,7 +44,7 @@ def test_guesses_declarations(example: Any) -> None:
     assert 'write("POST /parcels", effect="irreversible")' in source
     assert 'key="Idempotency-Key",  # guess' in source
     assert "canned=True,  # guess" in source
-    assert "saga=checkout,  # guess" in source
+    assert "saga=checkout," in source
     assert 'claim=lambda result: result.get("status") == "shipped",  # guess' in source
     assert "hunter2" not in source
 
@@ -126,7 +126,8 @@ def test_reuses_a_unittest_case_and_ignores_its_set_up(example: Any) -> None:
     """
     source = explored_source(example({**SHOP, "test_orders": test}), "test_orders.py::Orders::test_checkout")
 
-    assert_any_message(source.splitlines(), "saga=checkout,  # guess:", 1)
+    assert "saga=checkout," in source
+    assert HOLD in source
 
 
 @pytest.mark.integration
@@ -169,9 +170,11 @@ def test_explains_why_a_test_cannot_be_used(example: Any, body: str, named: str)
 def test_of_writes_in_separate_calls_the_first_is_explored(example: Any) -> None:
     test = "from orders import send\ndef test_it(shop):\n    send('POST', '/holds'); send('POST', '/parcels')"
 
-    source = record(example({**SHOP, "test_it": test}), "test_it.py")["source"]
+    result = record(example({**SHOP, "test_it": test}), "test_it.py")
 
-    assert_any_message(source.splitlines(), "saga=send,  # guess:", 1)
+    assert_any_message(result["found"], "--action", "send:2")
+    source = result["source"]
+    assert "saga=send," in source
     assert 'write("POST /holds"' in source
     assert "parcels" not in source
 
