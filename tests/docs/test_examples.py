@@ -43,6 +43,7 @@ def last_version(page, name):
         pytest.param("runtime/guide", marks=integration),
         "reference/audit",
         "reference/errors",
+        "reference/failure-table",
     ],
 )
 def test_transcripts_and_their_run_counts(page, walk, name):

@@ -280,3 +280,19 @@ def test_a_row_says_what_it_assumes_about_mocks(example):
     test = "from unittest.mock import Mock\nimport app\ndef test_run(): app.run(Mock(), Mock())"
     ran = audit(example, app, test).says("shelf.tidy (if it writes), client.create_disk\n")
     assert row_of(ran, "client.send_note", "422")["mocked_as"] == ["raises ToolError"]
+    ran.says("repeats shelf.tidy (if it writes)")
+
+
+def test_a_row_replays_under_another_login_name(example, monkeypatch):
+    app = """
+        import getpass
+
+        def run():
+            send("POST", "billing.test/invoices", order=7)
+            send("POST", f"crm.test/user/{getpass.getuser()}/notes", order=7)
+    """
+    monkeypatch.setenv("LOGNAME", "author")
+    row = row_of(audit(example, app), "crm.post_user_notes", "422")
+    monkeypatch.setenv("LOGNAME", "colleague")
+    ran = project_of(example, app).run(*shlex.split(row["replay"])[1:])
+    ran.came_to(0, passed=1).prints_line("stays", INVOICE)

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import getpass
 import re
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from typing import Final
 
 from sagaproof._inference.guesses import ServiceGuess, WriteGuess
@@ -108,8 +106,6 @@ def _route(call: Call, earlier: Sequence[Call]) -> str:
     values = [value for other in earlier for name, value in returned_values(other) if _ID_NAME.search(name)]
     for other in earlier:
         values += [value for name, value in leaves(plain(other.request.fields())) if _ID_NAME.search(name)]
-    with suppress(KeyError, OSError):  # the user has no name
-        values.append(getpass.getuser())
     return safe_route(call.request.target.method, call.path, (*values, *call.ids))
 
 

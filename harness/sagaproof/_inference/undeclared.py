@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import getpass
 import re
 import sys
 from collections.abc import Callable, Iterator
@@ -163,7 +164,7 @@ class UndeclaredServices(Dispatcher):
         gate.world.add(service)
 
     def _ids_in(self, target: Target) -> tuple[str, ...]:
-        """Return the segments of a path that are random test data, although they may not look like ids."""
+        """Return the segments of a path that may differ in a replay, although they do not look like ids."""
         if not target.method:
             return ()
         segments, callers = target.path.split("/"), self._watcher.application_callers()
@@ -174,7 +175,11 @@ class UndeclaredServices(Dispatcher):
             earlier = previous.request.target.path.split("/")
             if previous.callers == callers and len(earlier) == len(segments):
                 varying.update(index for index, segment in enumerate(segments) if segment != earlier[index])
-        return tuple(unquote(segments[index]) for index in varying)
+        ids = [unquote(segments[index]) for index in varying]
+        # Somebody else may run the replay command.
+        with suppress(KeyError, OSError):  # the user has no name
+            ids.append(getpass.getuser())
+        return tuple(ids)
 
     def _decode(self, request: Request) -> Decoded | Request | Result:
         target = request.target

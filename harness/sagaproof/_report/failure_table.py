@@ -85,11 +85,14 @@ def cells_of(row: FailurePart) -> Cells:
     )
 
 
+def _listed(names: Iterable[str], row: FailurePart) -> str:
+    return ", ".join(f"{name} (if it writes)" if name in row.guessed else name for name in names)
+
+
 def _stays_text(row: FailurePart) -> str:
     if row.state == "completed":
         return "all writes, as without the failure"
-    names = [f"{name} (if it writes)" if name in row.guessed else name for name in row.stays]
-    parts = [", ".join(names) or "nothing"]
+    parts = [_listed(row.stays, row) or "nothing"]
     if row.undone:
         parts.append(f"undone: {', '.join(row.undone)}")
     if row.afterwards:
@@ -105,7 +108,7 @@ def _second_text(row: FailurePart) -> str:
     if second is None:
         return "not needed" if row.state == "completed" else "not tried"
     lists = {"creates another with": second.duplicates, "repeats": second.repeats, "leaves out": second.skips}
-    parts = [f"{verb} {', '.join(names)}" for verb, names in lists.items() if names]
+    parts = [f"{verb} {_listed(names, row)}" for verb, names in lists.items() if names]
     return "; ".join([*parts, second.ending]) + (" (on canned responses)" if second.is_canned else "")
 
 
