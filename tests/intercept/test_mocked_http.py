@@ -166,3 +166,18 @@ def test_any_mock_fails_like_http_although_its_caller_imports_no_client(url, hos
     order.__code__ = order.__code__.replace(co_filename="shop.py")
     service = observed(f"https://{host}", writes=[write("POST /orders", name="order")])
     assert under(fault, "requests.get", lambda: order(mock.Mock(), url), service) == ending
+
+
+def test_observing_a_mocked_response_adds_no_status_to_it():
+    responses = []
+
+    def saga():
+        responses.append(requests.post(URL, timeout=5))
+
+    def test():
+        with mock.patch("requests.post"):
+            saga()
+
+    explored(test, "shop.order.1=lost", saga=saga, systems=[SHOP])
+    assert responses
+    assert all({"status", "status_code"}.isdisjoint(dir(response)) for response in responses)

@@ -17,14 +17,14 @@ def read_path(value: Any, path: str) -> Any:
             value = value.get(step)
         elif isinstance(value, list | tuple) and step.isdigit():
             value = value[int(step)] if int(step) < len(value) else None
-        elif isinstance(value, str | bytes | list) or _would_be_invented(value, step):
+        elif isinstance(value, str | bytes | list) or would_be_invented(value, step):
             value = None
         else:
             value = getattr(value, step, None)
     return value
 
 
-def _would_be_invented(value: object, name: str) -> bool:
+def would_be_invented(value: object, name: str) -> bool:
     """Whether a Mock would create this attribute when it is read, which changes it and is slow."""
     fields = getattr(value, "__dict__", {})
     if "_mock_children" not in fields or fields.get("_mock_wraps") is not None:

@@ -19,6 +19,7 @@ from sagaproof._intercept.failures.streams import with_contents
 from sagaproof._intercept.mocks.effects import is_monitoring
 from sagaproof._intercept.mocks.origins import Origin, unwrapped
 from sagaproof._intercept.mocks.transports import is_transport, module_name, package_of
+from sagaproof._model.field_paths import would_be_invented
 from sagaproof._wire.declarations import ObservedService
 from sagaproof._wire.messages import MOCK, Headers, Response, Returned, Target
 from sagaproof._wire.normalize import is_mock, plain
@@ -197,9 +198,8 @@ def _call(method: str, url: object, options: Mapping[str, Any], real: object) ->
 
 def response_of(result: object) -> Response:
     """Describe what a mock returned as a response. Nothing is called on a Mock, which would record it."""
-    status = next(
-        (code for name in ("status_code", "status") if type(code := _read(result, name)) is int), 200
-    )
+    names = [name for name in ("status_code", "status") if not would_be_invented(result, name)]
+    status = next((code for name in names if type(code := _read(result, name)) is int), 200)
     decode = _read(result, "json")
     if is_mock(decode):
         decoded = vars(decode).get("_mock_return_value") if decode.side_effect is None else None
