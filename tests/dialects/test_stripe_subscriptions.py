@@ -219,6 +219,17 @@ def test_a_change_in_the_middle_of_a_period(world, old, new, proration, expected
     assert billing.customers.retrieve("cus_7").balance == 0
 
 
+def test_prorations_can_be_billed_on_an_invoice_of_their_own(world):
+    add_shop(world)
+    made = subscribe()
+    go_to_the_middle(world, made)
+    billing.subscription_items.create({"subscription": made.id, "price": "price_pro"})
+
+    invoice = billing.invoices.create({"customer": "cus_7", "pending_invoice_items_behavior": "include"})
+
+    assert invoice.total == 1500
+
+
 def test_a_change_without_the_id_of_an_item_adds_one(world):
     add_shop(world)
 

@@ -67,7 +67,7 @@ class Prorations(StripeApi):
             return 1
         refunded = sum(one["refunded"] for one in self.fake.payments.where(invoice=invoice["id"]))
         _, credited_while_open, _ = self.objects.amounts(invoice)
-        billed = invoice["total"] - invoice["from_balance"]
+        billed = invoice["total"] - invoice.get("from_balance", 0)
         return float(1 - (refunded + credited_while_open) / billed) if billed > 0 else 1
 
     def _documents_of(self, lines: Sequence[Row]) -> Iterator[tuple[Table, Row]]:
