@@ -35,7 +35,8 @@ class Call:
     `response` is that of the backend; None if the request did not reach it, or if that raised an `error`.
     `callers` are the application's functions that made it, innermost first. It `is_queued` if the task of a
     queue made it. `event` is its attempt in the history. `ids` are the segments of its path that change
-    from run to run. Its backend `keeps_state` if that is known without comparing responses.
+    from run to run, and the login name. Its backend `keeps_state` if that is known without comparing
+    responses.
     """
 
     address: str
