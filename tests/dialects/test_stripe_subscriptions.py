@@ -230,6 +230,18 @@ def test_prorations_can_be_billed_on_an_invoice_of_their_own(world):
     assert invoice.total == 1500
 
 
+@pytest.mark.parametrize("amounts", [(-500, 1500), (1500, -500)])
+def test_an_invoice_includes_a_pending_credit_in_any_order(world, amounts):
+    add_shop(world)
+    for amount in amounts:
+        billing.invoice_items.create({"customer": "cus_7", "amount": amount})
+
+    invoice = billing.invoices.create({"customer": "cus_7", "pending_invoice_items_behavior": "include"})
+
+    assert invoice.total == 1000
+    assert sorted(line.amount for line in invoice.lines.data) == [-500, 1500]
+
+
 def test_a_change_without_the_id_of_an_item_adds_one(world):
     add_shop(world)
 

@@ -61,10 +61,12 @@ class Invoices(Collection, Catalogue):
             **self._advancing(enabled=auto_advance),
         }
         fake._insert(fake.invoices, row)
-        for item in pending:
-            if item["currency"] == row["currency"]:
-                fake._update(fake.items, item, {"status": "billed", "invoice": row["id"]})
-                self._add_to_draft(row["id"], item["amount"])
+        included = [item for item in pending if item["currency"] == row["currency"]]
+        for item in included:
+            fake._update(fake.items, item, {"status": "billed", "invoice": row["id"]})
+        if included:
+            # They are added together, since a credit may come before the charge that covers it.
+            self._add_to_draft(row["id"], sum(item["amount"] for item in included))
         return self._published(row["id"], "invoice.created")
 
     @endpoint(effect="convergent", route="POST /v1/invoices/{invoice}", ref="invoice")
