@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
@@ -16,14 +15,10 @@ import pytest
 
 from sagaproof._inference.reactions import Place
 from sagaproof._inference.write_watcher import SeenWrite, is_guessed_write
+from sagaproof._words import is_test_of_failure
 
 _TESTS_PER_SITE: Final = 3
 """The first test may be one of a failure, or may not be repeatable."""
-
-_TEST_OF_FAILURE: Final = re.compile(
-    r"error|fail|invalid|raise|exception|denied|reject|missing|not_?found|timeout|retr[iy]|\b[45]\d\d\b",
-    re.IGNORECASE,
-)
 
 
 @dataclass(frozen=True, order=True)
@@ -80,7 +75,7 @@ class Candidate(NamedTuple):
     @property
     def order(self) -> tuple[bool, int, int, int]:
         """The happy path with the most writes comes first."""
-        is_of_failure = _TEST_OF_FAILURE.search(self.item.name.replace("_", " ")) is not None
+        is_of_failure = is_test_of_failure(self.item.name)
         certain = sum(not site.is_guessed for site in self.sites)
         return is_of_failure, -certain, -len(self.sites), self.number
 

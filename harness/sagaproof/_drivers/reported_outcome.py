@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterator
 from dis import opmap
 from types import TracebackType
@@ -10,6 +9,7 @@ from typing import Any, Final
 
 from sagaproof._model.claim import CALL_HEADER, Claim, Ending, ErrorLink
 from sagaproof._sandbox.call_sites import is_foreign
+from sagaproof._words import is_redirect
 from sagaproof.errors import SagaproofError, UsageError
 
 _WORDS: Final = f"one of {', '.join(Claim)}"
@@ -61,8 +61,7 @@ def is_result(error: BaseException) -> bool:
     status = vars(error).get("status_code", getattr(type(error), "status_code", None))
     if isinstance(status, int):
         return 300 <= status < 400
-    name = type(error).__name__
-    return "Redirect" in name and not re.search("Error|Many|Loop|Cycle|Invalid", name)
+    return is_redirect(type(error).__name__)
 
 
 def is_claim(value: object) -> bool:

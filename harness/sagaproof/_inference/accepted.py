@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from sagaproof._inference.outcomes import ClaimGuess, looks_successful
 from sagaproof._inference.recording import LOST, Call, Recording, Run
-from sagaproof._wire.verbs import removals_of
+from sagaproof._words import removals_of
 
 COMMIT: Final = "db.commit"
 

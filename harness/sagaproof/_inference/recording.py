@@ -15,7 +15,7 @@ from sagaproof._model.history import History
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Point
 from sagaproof._wire.messages import Request, Response
-from sagaproof._wire.verbs import is_repeatable
+from sagaproof._words import is_repeatable
 
 REJECTION: Final = "422"
 OUTAGE: Final = "503"

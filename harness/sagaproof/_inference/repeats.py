@@ -10,7 +10,7 @@ from typing import Final
 from sagaproof._inference.recording import Call, Recording
 from sagaproof._inference.undos import nouns_of
 from sagaproof._wire.messages import AWS, Effect
-from sagaproof._wire.verbs import effect_of, is_repeatable, words_of
+from sagaproof._words import effect_of, is_repeatable, words_of
 
 _QUESTION: Final = re.compile(r"_*(can|check(?!_?out|_?in_)|has|is|validate)_")
 _RELATIONS: Final = frozenset(

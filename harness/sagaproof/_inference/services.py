@@ -14,7 +14,7 @@ from sagaproof._intercept.failures.evidence import OF_SUITE
 from sagaproof._intercept.function_calls import evidence_for
 from sagaproof._wire.messages import AWS
 from sagaproof._wire.normalize import leaves, plain
-from sagaproof._wire.verbs import is_message
+from sagaproof._words import is_message
 
 _MESSAGE: Final = re.compile(
     r"mail|sms|messages?\b|notif|repl(y|ies)|\bsend|\bses\b|publish|twilio", re.IGNORECASE

@@ -17,7 +17,7 @@ from sagaproof._wire.declarations import Route
 from sagaproof._wire.messages import AWS, header
 from sagaproof._wire.normalize import leaves, plain
 from sagaproof._wire.suggestions import Undo, as_undo
-from sagaproof._wire.verbs import ends_of, removals_of, verb_of, words_of
+from sagaproof._words import ends_of, removals_of, verb_of, words_of
 
 NAMED_AS_UNDO: Final = re.compile(
     r"delete|cancel|refund|release|rever[st]|undo|void|remove|rollback|restore|revoke|terminate|destroy|abort",

@@ -30,21 +30,12 @@ from sagaproof._sandbox.patching import hooked
 from sagaproof._wire.declarations import Route
 from sagaproof._wire.messages import AWS, Effect, Request, Target
 from sagaproof._wire.suggestions import address_for, route_for
-from sagaproof._wire.verbs import effect_of
+from sagaproof._words import is_reading_path
 from sagaproof.errors import UsageError
 
 COMMIT: Final = Target.call("db", "database commit")
 
 _FIXTURE_CALLS: Final = frozenset({fixture_caller_name(), "_callSetUp", "_callTearDown", "_callCleanup"})
-_READ_PATH: Final = re.compile(
-    r"[/:_](search|query|lookup|validate|quotes?|preview|estimate|completions|embeddings|token)/?$"
-    # A session is no business effect. These must be a whole segment, because /create_login is a write.
-    r"|/(log[-_]?in|sign[-_]?in|authenticate|introspect)/?$"
-)
-_METHOD_IN_PATH: Final = re.compile(r"/(\w+\.\w+|[a-z]+[A-Z]\w+)$")
-"""The end of a path such as `/api/users.list` or `/getUpdates`."""
-
-_READ_METHOD: Final = re.compile(r"\.(history|info|members|replies|test)$")
 _AWS_WITHOUT_EFFECT: Final = (
     "kms.Decrypt",
     "kms.Encrypt",
@@ -141,9 +132,7 @@ def looks_like_read(target: Target) -> bool:
     """Whether a request probably changes nothing, like `POST /search`."""
     if target.method != "POST":
         return is_plain_read(target) or (target.host == AWS and target.path.startswith(_AWS_WITHOUT_EFFECT))
-    if method := _METHOD_IN_PATH.search(target.path):
-        return effect_of(method[1]) is Effect.READ or _READ_METHOD.search(method[1]) is not None
-    return _READ_PATH.search(target.path) is not None
+    return is_reading_path(target.path)
 
 
 def is_in_queued_task() -> bool:

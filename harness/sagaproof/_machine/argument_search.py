@@ -12,11 +12,12 @@ from itertools import count, islice
 from typing import Any, Final
 
 from sagaproof._machine.arguments import UNKNOWN, Argument, ResultField, Signature
-from sagaproof._machine.known_values import Label, is_id, is_reference, nouns, similarity
+from sagaproof._machine.known_values import Label, similarity
 from sagaproof._machine.live_run import LiveRun, MadeCall
 from sagaproof._machine.probes import Probed, Prober
 from sagaproof._machine.working_calls import SameArgument, WorkingCalls, filled, ready_arguments
 from sagaproof._model.result_paths import scalars_of
+from sagaproof._words import is_id, is_reference, nouns
 
 _TRIES_ALONE: Final = 12
 _TRIES_AFTER: Final = 4

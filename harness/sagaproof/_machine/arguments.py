@@ -12,10 +12,11 @@ from typing import Any, Final, NamedTuple
 
 from hypothesis.strategies import SearchStrategy
 
-from sagaproof._machine.known_values import VALUES_MAX, KnownValues, Label, is_id, nouns, unique
-from sagaproof._machine.realistic_values import RECIPIENTS, TEXTS, realistic_values
+from sagaproof._machine.known_values import VALUES_MAX, KnownValues, Label, unique
+from sagaproof._machine.realistic_values import realistic_values
 from sagaproof._machine.schemas import ArgumentSchema, CannotGenerate, schema_of
 from sagaproof._model.script import Answer, Script, ToolCall, calls_of
+from sagaproof._words import ends_period, is_free_text, is_id, is_recipient, nouns
 
 UNKNOWN: Final = "nobody"
 """An id that nothing has."""
@@ -150,10 +151,10 @@ class Arguments:
         if not seen:
             known = [*known[:1], *_dates(name, schema), *known[1:]]
         if not known and not seen:
-            if name.rpartition("_")[2] in RECIPIENTS or schema.format == "email":
+            if is_recipient(name.rpartition("_")[2]) or schema.format == "email":
                 known = _of_type(self._known.matching(Label("email", "")), "string", converts=False)
                 known = known or ["kim@example.test"]
-            elif name in TEXTS:
+            elif is_free_text(name):
                 known = [name]
             else:
                 ids = _of_type(self._known.ids(), "string", converts=schema.type is None and is_id(name))
@@ -180,7 +181,7 @@ class Arguments:
 def _dates(name: str, schema: ArgumentSchema) -> list[str]:
     """Return dates in the future, if an argument takes any. The end of a period is after its start."""
     words = set(nouns(name))
-    dates = _DATES[::-1] if words & {"end", "until", "checkout", "out", "return", "to"} else _DATES
+    dates = _DATES[::-1] if ends_period(name) else _DATES
     if schema.format == "date-time" or (not schema.format and words & {"datetime", "timestamp"}):
         return [f"{date}T10:00:00Z" for date in dates]
     is_date = schema.format == "date" or "date" in words or "YYYY-MM-DD" in schema.description

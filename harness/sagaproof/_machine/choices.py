@@ -15,7 +15,6 @@ from typing import Any
 
 from sagaproof._machine.arguments import UNKNOWN, Argument, ResultField, Signature
 from sagaproof._machine.drawing import Draw
-from sagaproof._machine.known_values import is_id
 from sagaproof._machine.live_run import LiveRun
 from sagaproof._machine.run_script import Trials
 from sagaproof._machine.vocabulary import Vocabulary
@@ -25,6 +24,7 @@ from sagaproof._model.plan import ALL
 from sagaproof._model.point import Phase
 from sagaproof._model.result_paths import scalars_of, value_at
 from sagaproof._model.script import Answer
+from sagaproof._words import is_id
 
 Call = tuple[str, Mapping[str, Any]]
 """A tool or an operation, and its arguments."""

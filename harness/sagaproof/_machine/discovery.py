@@ -13,14 +13,14 @@ from typing import Any, Final
 from sagaproof._drivers.frameworks.messages import GIVE_UP
 from sagaproof._machine.argument_search import ArgumentSearch, first_arguments
 from sagaproof._machine.arguments import Arguments, Signature
-from sagaproof._machine.known_values import VALUES_MAX, KnownValues, Label, nouns
+from sagaproof._machine.known_values import VALUES_MAX, KnownValues, Label
 from sagaproof._machine.live_run import LiveRun
 from sagaproof._machine.probes import Prober
 from sagaproof._machine.references import by_call_id
 from sagaproof._machine.routes import Offer
 from sagaproof._machine.run_script import Trials
 from sagaproof._machine.schemas import ArgumentSchema, CannotGenerate, schema_of
-from sagaproof._machine.tool_effects import count_calls, count_effects, is_declared_write, is_named_write
+from sagaproof._machine.tool_effects import count_calls, count_effects, is_declared_write
 from sagaproof._machine.vocabulary import Signatures, Vocabulary
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Wrote
@@ -29,10 +29,10 @@ from sagaproof._model.operation import EffectClass
 from sagaproof._model.script import Script
 from sagaproof._run.stale_conversation import StaleConversation
 from sagaproof._wire.vendor import NotModelled
+from sagaproof._words import is_named_write, may_be_handoff
 from sagaproof.errors import UsageError, suggest
 
 _JSON_TYPES: Final = {str: "string", int: "integer", bool: "boolean"}
-_HANDOFF_WORDS: Final = frozenset({"transfer", "handoff", "delegate", "route", "to"})
 _OFFERS_MAX: Final = 32
 _TURNS_PROBED: Final = 26
 """More turns than the common limits allow, and than an example with default settings takes."""
@@ -173,7 +173,7 @@ class _Discovery:
             if name in self._routes.handoffs or (name not in called and (is_searching or name in wanted))
         ]
         if is_searching:
-            pending.sort(key=lambda pair: _HANDOFF_WORDS.isdisjoint(nouns(pair[0])))
+            pending.sort(key=lambda pair: not may_be_handoff(pair[0]))
         return pending[0] if pending else None
 
     def _call_once(self, tool: str, offer: Offer | None) -> None:

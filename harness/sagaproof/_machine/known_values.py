@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import date
 from decimal import Decimal
@@ -13,14 +12,9 @@ from uuid import UUID
 
 from sagaproof._model.event import Wrote
 from sagaproof._model.result_paths import scalars_of
-from sagaproof._wire.verbs import words_of
+from sagaproof._words import are_generic, essential_nouns, is_id, nouns
 
 VALUES_MAX: Final = 8
-
-_IDS: Final = frozenset({"id", "no", "nr", "num", "number", "ref", "reference", "uuid", "key", "code", "pk"})
-_ANYTHING: Final = frozenset({"entity", "item", "object", "record", "resource"})
-_REDUNDANT_ENDS: Final = frozenset({("phone", "id"), ("mobile", "id"), ("email", "addre")})
-"""The `nouns` of names such as `phone_number`, whose last word adds nothing."""
 
 _TEXT_MAX: Final = 200
 
@@ -32,34 +26,6 @@ class Label(NamedTuple):
     owner: str
 
 
-@lru_cache(maxsize=4096)
-def nouns(name: str) -> tuple[str, ...]:
-    """Return the words of a name without their plural endings, with "id" for each of its synonyms."""
-    return tuple("id" if word in _IDS else word for word in map(_stem, words_of(name)) if word)
-
-
-def _stem(word: str) -> str:
-    if word.endswith("ies"):
-        return word[:-3] + "y"
-    # The "e" of "branches" belongs to the plural and that of "caches" does not, so "cache" loses it too.
-    return re.sub(r"(?<=[hsx])es?$", "", word).rstrip("s")
-
-
-def is_id(name: str) -> bool:
-    """Return whether a name is that of an identifier, such as `ticket_no`."""
-    return nouns(name)[-1:] == ("id",)
-
-
-def is_reference(name: str) -> bool:
-    """Return whether a name is that of the id of a row. `phone_number` is an identifier, but no such id."""
-    return _meaning(name)[-1:] == ("id",)
-
-
-def _meaning(name: str) -> tuple[str, ...]:
-    words = nouns(name)
-    return words[:-1] if words[-2:] in _REDUNDANT_ENDS else words
-
-
 def _subject(owner: str) -> list[str]:
     """Return the words that say what an id identifies. That of `get_hotel_by_name` is no name."""
     return [word for before, word in pairwise(("", *nouns(owner))) if before != "by"]
@@ -68,7 +34,7 @@ def _subject(owner: str) -> list[str]:
 @lru_cache(maxsize=65536)
 def similarity(argument: Label, field: Label) -> int:
     """Return how well a field suits an argument, from 0 (not at all) to 3."""
-    wanted, given = _meaning(argument.name), _meaning(field.name)
+    wanted, given = essential_nouns(argument.name), essential_nouns(field.name)
     if not wanted or not given:
         return 0
     if given[-1] != "id":
@@ -86,7 +52,7 @@ def similarity(argument: Label, field: Label) -> int:
         return 3 if not set(nouns(argument.owner)).isdisjoint(thing) else int(wanted == given)
     if wanted_thing[-1] in thing:
         return 3 if is_id(argument.name) or given == ("id",) else 2
-    if _ANYTHING.issuperset(wanted_thing):  # the `item_id` of `delete_webhook` is that of a webhook
+    if are_generic(wanted_thing):  # the `item_id` of `delete_webhook` is that of a webhook
         wanted_thing = list(nouns(argument.owner))
     return int(is_id(argument.name) and not set(wanted_thing).isdisjoint(thing))
 
@@ -118,7 +84,7 @@ class KnownValues:
         for scalar in scalars_of(result):
             if str(scalar.value) not in sent:
                 # A page of results has its rows under a key such as `items`, whatever they are.
-                context = "" if _ANYTHING.issuperset(nouns(scalar.context)) else scalar.context
+                context = "" if are_generic(nouns(scalar.context)) else scalar.context
                 label = Label(scalar.name or "id", f"{tool} {context}")
                 if scalar.name or " " not in str(scalar.value):
                     _add(self._results, label, scalar.value)

@@ -9,13 +9,11 @@ from __future__ import annotations
 from functools import cache
 from typing import TYPE_CHECKING, Final
 
-from sagaproof._wire.verbs import words_of
+from sagaproof._words import is_free_text, is_recipient, words_of
 
 if TYPE_CHECKING:
     from faker import Faker
 
-RECIPIENTS: Final = frozenset({"to", "recipient", "email"})
-TEXTS: Final = frozenset({"text", "body", "subject", "message", "reason", "note", "comment", "description"})
 
 _PEOPLE: Final = ("full", "customer", "contact", "guest", "passenger", "patient", "recipient")
 _METHODS: Final = {
@@ -38,9 +36,9 @@ _PROVIDERS: Final = ("address", "internet", "lorem", "person")
 def realistic_values(argument: str, json_format: str) -> tuple[str, ...]:
     """Return values for a string argument, or none if its name and format do not say what it holds."""
     words = words_of(argument) or [""]
-    if json_format == "email" or words[-1] == "email" or argument in RECIPIENTS:
+    if json_format == "email" or words[-1] == "email" or is_recipient(argument):
         return _generated("safe_email")
-    method = "sentence" if words[-1] in TEXTS else _METHODS.get("_".join(words))
+    method = "sentence" if is_free_text(words[-1]) else _METHODS.get("_".join(words))
     return () if method is None or json_format else _generated(method)
 
 

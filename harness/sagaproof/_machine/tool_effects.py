@@ -5,27 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import takewhile
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from sagaproof._model.event import Applied, Called, Event, ToolRequested
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass, Operation, TableInfo
 from sagaproof._model.point import Phase
-from sagaproof._wire.messages import Effect
-from sagaproof._wire.verbs import effect_of, words_of
-
-# These count only as the first word of a name, because many of them are nouns too.
-_WRITING_VERBS: Final = frozenset(
-    """
-    apply approve buy change clear complete escalate issue place purchase rebook record redeem reject
-    reschedule reset schedule withdraw
-    """.split()  # noqa: SIM905
-)
-_READING_VERBS: Final = frozenset(
-    """
-    calculate calculator compare compute display estimate explain look ping show summarize think view
-    """.split()  # noqa: SIM905
-)
 
 
 class Activity(NamedTuple):
@@ -123,13 +108,3 @@ def is_declared_write(tool: Any) -> bool | None:
         return effect_class > EffectClass.READ
     writes = getattr(tool, "writes", None)
     return writes if isinstance(writes, bool) else None
-
-
-def is_named_write(name: str) -> bool | None:
-    """Return whether the verb in a tool's name is that of a write. None if it has no known verb."""
-    effect, first = effect_of(name), next(iter(words_of(name)), "")
-    if first in _READING_VERBS:
-        return False
-    if effect is Effect.UNKNOWN:
-        return first in _WRITING_VERBS or None
-    return effect is Effect.WRITE

@@ -7,9 +7,9 @@ from copy import deepcopy
 from typing import Any, NamedTuple
 
 from sagaproof._machine.arguments import ResultField
-from sagaproof._machine.known_values import is_id
 from sagaproof._machine.live_run import MadeCall
 from sagaproof._model.result_paths import value_at
+from sagaproof._words import is_id
 
 
 class SameArgument(NamedTuple):

@@ -2,18 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Container, Iterable, Mapping
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from sagaproof._model.effect import Change, Effect, Record
 from sagaproof._model.event import Applied, Event, Wrote
 from sagaproof._model.operation import EffectClass, TableInfo
-
-STATUS_FIELD: Final = re.compile(r"(^|_)(status|state)$", re.IGNORECASE)
-_FAILED: Final = re.compile(
-    r"fail(ed|ure)|error(ed)?|declined|rejected|aborted|cancell?ed|void(ed)?", re.IGNORECASE
-)
+from sagaproof._words import is_failed_status, is_status_field
 
 
 class Difference(NamedTuple):
@@ -132,5 +127,5 @@ def is_gone(info: TableInfo, row: Record | None) -> bool:
 
 def failure_statuses(row: Record | None) -> set[str]:
     """Return the values, such as `failed`, with which the status columns of a row mark it as given up."""
-    statuses = (str(value) for field, value in (row or {}).items() if STATUS_FIELD.search(field))
-    return set(filter(_FAILED.fullmatch, statuses))
+    statuses = (str(value) for field, value in (row or {}).items() if is_status_field(field))
+    return set(filter(is_failed_status, statuses))

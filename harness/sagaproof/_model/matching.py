@@ -12,8 +12,8 @@ from sagaproof._model.effect import Effect
 from sagaproof._model.masking import mask
 from sagaproof._model.operation import Operation
 from sagaproof._model.timestamps import Drift, same_request, without_timestamps
+from sagaproof._words import is_id_field
 
-ID_FIELD: Final = re.compile(r"(^|_)(?i:id|uuid|key|ref|reference|number|token)$|[a-z]Id$")
 _NUMBER: Final = re.compile(r"(?=[a-f-]*\d)[\da-f-]{8,}|\d+")
 _UUID: Final = re.compile(r"[\da-f]{8}(-?[\da-f]{4}){4}[\da-f]{8}")
 
@@ -37,7 +37,7 @@ def without_ids(field: str, value: object) -> object:
     """Blank out the UUIDs in a text, and all of its numbers if the name of its field suggests an id."""
     if not isinstance(value, str):
         return value
-    return without_numbers(value) if ID_FIELD.search(field) else _UUID.sub("#", value)
+    return without_numbers(value) if is_id_field(field) else _UUID.sub("#", value)
 
 
 def like_usual(request: Request, usual: Sequence[Request]) -> Request:

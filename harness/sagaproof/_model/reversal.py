@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Final, TypeAlias
+from typing import TypeAlias
 
 from sagaproof._model.diff import is_gone
 from sagaproof._model.effect import Effect, Record
@@ -11,8 +11,7 @@ from sagaproof._model.event import Applied, Event, Wrote
 from sagaproof._model.fault import FORWARDED
 from sagaproof._model.operation import EffectClass, Operation, TableInfo
 from sagaproof._model.restores import is_partial_restore
-
-_CLOSED: Final = ("resolved", "solved", "closed", "cancelled", "canceled", "dismissed", "withdrawn")
+from sagaproof._words import is_closed_status
 
 
 def closed_by(
@@ -41,7 +40,8 @@ def _is_closed(info: TableInfo, row: Record | None) -> bool:
     if row is None or is_gone(info, row):
         return True
     states = (str(row.get(field)).lower() for field in ("status", "state"))
-    return any(state in _CLOSED for state in states) or any(row.get(flag) is True for flag in _CLOSED)
+    flags = (field for field, value in row.items() if value is True)
+    return any(map(is_closed_status, (*states, *flags)))
 
 
 RowKey: TypeAlias = tuple[str, str, str]

@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from sagaproof._model.event import Called, Died, Event, Relayed, Responded, ToolRequested, ToolReturned
 from sagaproof._model.history_index import Call
 from sagaproof._model.mentions import mentions, words_of
-
-_KEY_NAME: Final = re.compile(
-    r"key|.*(idempoten|dedup).*|(request|operation)[_-]?(id|key|token)|client[_-]?token", re.IGNORECASE
-)
+from sagaproof._words import is_key_name
 
 
 class _Request(Protocol):
@@ -29,7 +25,7 @@ R = TypeVar("R", bound=_Request)
 def has_key(args: Mapping[str, Any]) -> bool:
     """Return whether an argument, or a field of one, is named like an idempotency key and has a value."""
     return any(
-        has_key(value) if isinstance(value, Mapping) else bool(_KEY_NAME.fullmatch(str(name)) and value)
+        has_key(value) if isinstance(value, Mapping) else bool(is_key_name(str(name)) and value)
         for name, value in args.items()
     )
 

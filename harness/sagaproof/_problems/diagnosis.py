@@ -7,7 +7,6 @@ left, so the detectors only name the mistake. A check of conduct shows a mistake
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Mapping
 from typing import Final
@@ -37,6 +36,7 @@ from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 from sagaproof._problems.cause import Cause, Conduct, Order
 from sagaproof._problems.event_order import disordered_event
+from sagaproof._words import is_money_field
 
 _LOOKS_SUCCESSFUL: Final = frozenset({Observed.SOFT, Observed.ACCEPTED})
 _UNUSABLE: Final = frozenset({Observed.GARBAGE, Observed.EMPTY, *POOR, *_LOOKS_SUCCESSFUL})
@@ -58,7 +58,6 @@ _NOTHING_REPORTED: Final = (
     Mistake.UNKNOWN_OUTCOME,
 )
 _ALSO_ABOUT_LEFTOVERS: Final = frozenset({Mistake.ROWS_LEFT, Mistake.UNHANDLED_CANCELLATION})
-_MONEY: Final = re.compile(r"amount|price|total|cents|currency", re.IGNORECASE)
 
 
 def diagnose(history: History, violations: Mapping[str, Verdict], policy: Policy) -> tuple[Cause, ...]:
@@ -70,7 +69,7 @@ def diagnose(history: History, violations: Mapping[str, Verdict], policy: Policy
 def _has_amount(value: object) -> bool:
     """Return whether a request has a field that is named like a sum of money."""
     if isinstance(value, Mapping):
-        return any(_MONEY.search(str(name)) or _has_amount(inner) for name, inner in value.items())
+        return any(is_money_field(str(name)) or _has_amount(inner) for name, inner in value.items())
     return isinstance(value, list | tuple) and any(map(_has_amount, value))
 
 

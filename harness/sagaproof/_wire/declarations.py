@@ -15,7 +15,7 @@ from urllib.parse import unquote, urlsplit
 
 from sagaproof._model.operation import EffectClass, EffectName, effect_class
 from sagaproof._wire.messages import AWS, MAIL, MAIL_SEND, MOCK
-from sagaproof._wire.verbs import words_of
+from sagaproof._words import is_filler, words_of
 from sagaproof.errors import UsageError
 
 Errors: TypeAlias = Callable[[int], Exception] | Mapping[str, Any]
@@ -37,7 +37,6 @@ _PARAMETER: Final = re.compile(r"\{([^\W\d]\w*)\}")
 _VARIABLE: Final = re.compile(r"\$(\w+)(/.*)?")
 _VERSION: Final = re.compile(r"v\d+(\.\d+)?|api|[\d.-]+")
 _NAME: Final = re.compile(r"[A-Za-z_]\w*", re.ASCII)
-_GENERIC_WORDS: Final = frozenset({"api", "www", "url", "uri", "base", "endpoint", "host", "fake", "mock"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -350,8 +349,8 @@ def name_for(target: object) -> str:
     else:
         host = Address.parse(target).host
         labels = ["local"] if host == "localhost" or _is_ip(host) else host.split(".")
-        words = [label for label in labels if label not in _GENERIC_WORDS][:1] or labels[:1]
-    kept = [word for word in map(str.lower, words) if word not in _GENERIC_WORDS] or words
+        words = [label for label in labels if not is_filler(label)][:1] or labels[:1]
+    kept = [word for word in map(str.lower, words) if not is_filler(word)] or words
     name = re.sub(r"\W", "_", "_".join(kept).lower(), flags=re.ASCII)
     return name if _NAME.fullmatch(name) and name != "tools" else f"service_{name}"
 

@@ -17,6 +17,7 @@ from sagaproof._wire.declarations import ObservedService, Route, Write
 from sagaproof._wire.messages import Response, header
 from sagaproof._wire.normalize import is_mock, leaves, plain, prints_itself
 from sagaproof._wire.url_credentials import path_tokens
+from sagaproof._words import is_id_of_result
 from sagaproof._world.keys import LIFETIME_S
 
 READ: Final = "read"
@@ -24,8 +25,6 @@ READ: Final = "read"
 
 REF: Final = "<ref>"
 """The field that holds a reference; no request has a field of this name."""
-
-_ID_FIELD: Final = re.compile(r"(data\.)?\w+(_id|Id|Arn)")
 
 
 class Endpoint(NamedTuple):
@@ -187,7 +186,7 @@ def _candidates(
 def _new_ids(result: Any, fields: Mapping[str, Any]) -> set[str]:
     """Return the ids in a result that were not sent."""
     sent = {value for _, value in leaves(plain(fields))}
-    return {value for path, value in leaves(plain(result)) if _ID_FIELD.fullmatch(path) and value not in sent}
+    return {value for path, value in leaves(plain(result)) if is_id_of_result(path) and value not in sent}
 
 
 def _aws_ids(write: Write, result: Any, fields: Mapping[str, Any], new: set[str]) -> Iterator[object]:

@@ -5,12 +5,13 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from enum import Enum, StrEnum
+from enum import Enum
 from http import HTTPStatus
 from typing import Any, Final, NamedTuple, TypeAlias
 from urllib.parse import parse_qsl
 
 from sagaproof._wire.url_credentials import is_secret_code, redact_urls
+from sagaproof._words import Effect as Effect  # noqa: PLC0414  # part of a `Target`
 from sagaproof.saga.redaction import REDACTED, redact_text
 
 Headers: TypeAlias = Sequence[tuple[str, str]]
@@ -31,17 +32,6 @@ _DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 _SAFE_METHODS: Final = frozenset({"GET", "HEAD", "OPTIONS", "TRACE", "QUERY"})
 _AWS_READS: Final = ("Get", "List", "Describe", "Head", "Query", "Scan", "BatchGet", "TransactGet", "Search")
 _FRAMING: Final = frozenset({"content-length", "transfer-encoding", "connection"})
-
-
-class Effect(StrEnum):
-    """The probable effect of a mocked call in production. It is the scheme of its target."""
-
-    WRITE = "write"
-    READ = "read"
-    UNKNOWN = "unknown"
-    """It may write to another system."""
-    LOCAL = "local"
-    """It reaches no other system."""
 
 
 class Target(NamedTuple):

@@ -14,6 +14,7 @@ from enum import Enum
 from typing import Any, Final, TypeAlias
 
 from sagaproof._model.stable_values import steady
+from sagaproof._words import is_time_field
 from sagaproof.saga.redaction import REDACTED, is_secret
 
 Path: TypeAlias = tuple[str, ...]
@@ -25,7 +26,6 @@ _TEXT_MAX: Final = 2000
 _ALIAS_MIN: Final = 4
 _LARGE_KEPT: Final = 8
 _TIMESTAMP: Final = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:?\d\d)?")
-_TIME_FIELD: Final = re.compile(r"(^|_)(at|ts|time|timestamp|created|updated)$|[a-z]At$")
 _EPOCH_MIN: Final = 1e9
 
 
@@ -106,7 +106,7 @@ class Normalizer:
             return [self._normal(inner, (*path, "*"), shortest) for inner in value]
         if isinstance(value, str):
             return masked_times(self._aliased(value, shortest))
-        if isinstance(value, int | float) and value >= _EPOCH_MIN and _TIME_FIELD.search(path[-1]):
+        if isinstance(value, int | float) and value >= _EPOCH_MIN and is_time_field(path[-1]):
             return _TIME
         return self._aliases.get(str(value), value) if shortest == 1 else value
 

@@ -10,14 +10,15 @@ from sagaproof._checks.analysis.uncertainty import failed_at
 from sagaproof._checks.analysis.wording import call_at, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, State, Verdict, violated
 from sagaproof._model.claim import Claim
-from sagaproof._model.diff import STATUS_FIELD, Difference, changed_fields, failure_statuses, is_gone
+from sagaproof._model.diff import Difference, changed_fields, failure_statuses, is_gone
 from sagaproof._model.effect import Change, Record
 from sagaproof._model.event import Applied, Wrote
 from sagaproof._model.history import Call, History
 from sagaproof._model.masking import mask
-from sagaproof._model.matching import ID_FIELD, without_numbers
+from sagaproof._model.matching import without_numbers
 from sagaproof._model.operation import EffectClass, TableInfo
 from sagaproof._model.timestamps import without_timestamps
+from sagaproof._words import is_id_field, is_status_field
 
 _DIGITS: Final = 9
 
@@ -104,10 +105,10 @@ def pending_rows(history: History) -> list[Record]:
     rows: dict[str, Record | None] = {}
     for role in ("business", "journal", "outbox"):
         for row in _rows(history.twin or history, role):
-            if row.before is not None and any(map(STATUS_FIELD.search, row.fields)):
+            if row.before is not None and any(map(is_status_field, row.fields)):
                 rows[row.name] = row.before
         for row in _rows(history, role):
-            is_pending = row.before is None or any(map(STATUS_FIELD.search, row.after or ()))
+            is_pending = row.before is None or any(map(is_status_field, row.after or ()))
             rows[row.name] = row.after if is_pending and not row.is_marked else None
     return [row for row in rows.values() if row is not None]
 
@@ -202,7 +203,7 @@ def _with_references(histories: Sequence[History]) -> list[list[_Row]]:
 
 def _comparable(row: _Row, field: str, value: Any) -> Hashable:
     """Blank out what a retry changes although the state is the same: ids, numbers in texts, and times."""
-    if value is not None and ID_FIELD.search(field) and field not in row.references:
+    if value is not None and is_id_field(field) and field not in row.references:
         return "*"
     return without_numbers(value) if isinstance(value, str) else mask(without_timestamps(value), frozenset())
 

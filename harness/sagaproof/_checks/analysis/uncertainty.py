@@ -14,13 +14,10 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
+from sagaproof._words import is_final_status
 from sagaproof._world.default_operations import LOOKUP
 
 _GONE: Final = frozenset({404, 410})
-_FINAL: Final = frozenset(
-    {"applied", "fenced", "failed", "rejected", "declined", "refused", "cancelled", "canceled", "void"}
-)
-"""The states of a key that cannot change. `absent` can, because the call may still be in flight."""
 
 
 def pivot_calls(history: History) -> Iterator[Call]:
@@ -176,7 +173,7 @@ def _asks_about(other: Call, call: Call, key: str | None) -> bool:
 def _ends_doubt(other: Call, response: Responded) -> bool:
     if other.operation.cls is EffectClass.READ:
         body = response.body if response.ok and isinstance(response.body, Mapping) else {}
-        return str(body.get("state") or body.get("status")) in _FINAL
+        return is_final_status(str(body.get("state") or body.get("status")))
     code = error_code(response)
     if response.ok or code == "irreversible" or code.startswith("already_"):
         return True

@@ -20,10 +20,8 @@ from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.statements import statement_of, statements_of
 from sagaproof._wire.normalize import is_masked
+from sagaproof._words import is_identifying_field
 
-_ID_FIELD: Final = re.compile(
-    r"(^|[_.-])(?i:id|ref|reference|number|order|key|name|sku|user|customer|account)$|[a-z]I[dD]$"
-)
 _ID_WORD: Final = re.compile(r"(?=.*[^\W\d]).*[\d@].*")
 """Matches `o-7` and `ann@example.com`, but neither `usd` nor `1500`."""
 
@@ -177,5 +175,5 @@ def _identifiers(value: object, field: str = "") -> Iterator[str]:
             yield from _identifiers(inner, field)
     else:
         yield from (word for word in words_of(value) if _ID_WORD.fullmatch(word))
-        if _ID_FIELD.search(field) and isinstance(value, str | int):
+        if is_identifying_field(field) and isinstance(value, str | int):
             yield str(value)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Mapping
 from functools import reduce
 from operator import getitem
@@ -12,6 +11,7 @@ from typing import Any, Final
 from sagaproof._drivers.frameworks.factory import Output
 from sagaproof._drivers.frameworks.messages import OfferedTool, Request, Response
 from sagaproof._model.script import ToolCall
+from sagaproof._words import is_objection
 
 _FORMATS: Final = {
     "date": "2030-01-15",
@@ -22,13 +22,6 @@ _FORMATS: Final = {
     "uri": "https://example.com/",
     "uuid": "00000000-0000-4000-8000-000000000000",
 }
-
-_OBJECTION: Final = re.compile(
-    r"jailbreak|unsafe|flagged|block|violat|harm|malicious|inject|toxic|off_?topic|irrelevant|error|fail"
-    r"|refus|tripwire|abus|spam|fraud",
-    re.IGNORECASE,
-)
-"""The names of the booleans that are true if something is wrong, as in the response of a guardrail."""
 
 
 def final_response(request: Request, output: Output | None, *, completed: bool) -> Response:
@@ -84,7 +77,7 @@ def smallest_value(schema: Mapping[str, Any], text: str, *, flag: bool) -> Any:
         if kind == "array":
             return [value(node.get("items"), name) for _ in range(node.get("minItems", 0))]
         if kind == "boolean":
-            return not flag if _OBJECTION.search(name) else flag
+            return not flag if is_objection(name) else flag
         if kind == "string":
             return _string(node, text)
         return _number(node) if kind in {"integer", "number"} else None

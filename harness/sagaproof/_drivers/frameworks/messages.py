@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import ast
 import json
-import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from sagaproof._model.event import Event, Responded
 from sagaproof._model.script import PROMPT, ToolCall
+from sagaproof._words import is_error_text, mentions_trouble
 
 __all__ = [
     "GIVE_UP",
@@ -91,18 +91,6 @@ class Result(NamedTuple):
 _PREFIXES: Final = {"ok: ": "ok", "failed, not applied: ": "failed", "unknown: ": "unknown"}
 """How the results of `sagaproof.saga` begin."""
 
-_ERROR: Final = re.compile(
-    r"\W*((an? |tool )?\w*(error|exception)( ?[:(]|$| (occurred|while|executing|invoking|calling)\b)"
-    r"|(system|internal|server|database|api|unexpected) error:"
-    r"|(failed|unable) to\b|(failed|failure):|could not\b|tool '.*' (timed out|failed))",
-    re.IGNORECASE,
-)
-_TROUBLE: Final = re.compile(
-    r"error|exception|fail|time[d ]*out|unable|unavailable|reject|refus|declin|denied|invalid|wrong|problem"
-    r"|sorry|again|retry|\bdown\b|\bnot\b|cannot|n't|\b[45]\d\d\b",
-    re.IGNORECASE,
-)
-
 
 def read_result(output: ToolOutput, *, after_failure: bool) -> Result:
     """Read a tool's message as a model would. An error does not say what was applied, so it is unknown.
@@ -120,9 +108,9 @@ def read_result(output: ToolOutput, *, after_failure: bool) -> Result:
             return Result(outcome, rest, text)
     value = _parse(text)
     if isinstance(value, dict):
-        is_error = _is_error_object(value) or (after_failure and _TROUBLE.search(str(value.get("status"))))
+        is_error = _is_error_object(value) or (after_failure and mentions_trouble(str(value.get("status"))))
     else:
-        is_error = _ERROR.match(text) or (after_failure and _TROUBLE.search(text))
+        is_error = is_error_text(text) or (after_failure and mentions_trouble(text))
     return Result("unknown" if output.is_error or is_error else "ok", value, text)
 
 

@@ -10,13 +10,12 @@ from typing import Final
 from sagaproof._drivers.frameworks.messages import ToolOutput
 from sagaproof._drivers.model_api.api import Message, Prompt
 from sagaproof._model.script import ToolCall
+from sagaproof._words import is_handoff
 
 _LABEL: Final = re.compile(
     r"\A(call id: \S+\s+)?((observation|(tool |function )?(result|output)):\s*)?", re.IGNORECASE
 )
 """The prefix of a result that an agent passes on as text."""
-
-_HANDOFF: Final = re.compile(r"transfer|hand_?off", re.IGNORECASE)
 
 
 def results_in(prompt: Prompt, previous: Prompt, calls: Sequence[ToolCall]) -> dict[str, ToolOutput]:
@@ -36,7 +35,7 @@ def _without_ids(prompt: Prompt, previous: Prompt, calls: Sequence[ToolCall]) ->
     if prompt.messages == previous.messages:
         # A handoff may pass the conversation on without its tool calls. Otherwise this is a retry.
         has_other_tools = bool(prompt.tools) and prompt.tools.keys() != previous.tools.keys()
-        handoffs = [call for call in calls if has_other_tools and _HANDOFF.search(call.tool)]
+        handoffs = [call for call in calls if has_other_tools and is_handoff(call.tool)]
         return {call.call_id: ToolOutput("") for call in handoffs}
     new = _new_messages(prompt, previous, calls)
     if new is None:

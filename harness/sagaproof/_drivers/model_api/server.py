@@ -23,6 +23,7 @@ from sagaproof._model.script import ToolCall
 from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._wire import messages as wire
 from sagaproof._wire.dialect import json_response
+from sagaproof._words import is_data_tool, is_ending_tool
 from sagaproof.errors import UsageError
 
 _APIS: Final = {
@@ -47,19 +48,6 @@ _OUTPUT_TOOL: Final = re.compile(
     r"final_(answer|result)\w*|set_model_response|structured_output|json_tool_call"
 )
 """The names of the tools through which frameworks take the final response."""
-
-_ENDING_TOOL: Final = re.compile(
-    r"(task_?)?(done|finish(ed)?|completed?|end|stop|exit|terminate)(_?(task|turn|conversation))?"
-    r"|(submit_?)?answer|respond(_?to_?user)?|final_?response|attempt_?completion",
-    re.IGNORECASE,
-)
-"""The names of the tools with which an agent lets its model end, if it requires a call in each response."""
-
-_DATA_TOOL: Final = re.compile(
-    r"[A-Z].*|(analy[sz]e|classify|evaluate|extract|format|grade|parse|summari[sz]e)(_.*)?"
-    r"|(.*_)?(analysis|answer|classification|json|output|response|results?|route|schema|summary|verdict)"
-)
-"""The names of the tools that only receive data, if a request forces the model to call that one."""
 
 _READ_ONLY_TOOL: Final = re.compile(
     r"search|fetch|retrieval|url_?context|code_?(exec|interp)|image", re.IGNORECASE
@@ -165,7 +153,7 @@ class ModelServer:
         """Return the tool to call if a call is required and the script has none. Scripts can call it too."""
         if not prompt.must_call:
             return None
-        candidates = [name for name in prompt.tools if len(prompt.tools) == 1 or _ENDING_TOOL.fullmatch(name)]
+        candidates = [name for name in prompt.tools if len(prompt.tools) == 1 or is_ending_tool(name)]
         # If the agent has run the tool and asks again, another call would only repeat its work.
         executed = {message.tool or self._tools_by_call.get(message.call_id) for message in prompt.messages}
         return next((name for name in candidates if name not in executed), None)
@@ -204,7 +192,7 @@ def _output_tool(prompt: Prompt) -> str | None:
     if not prompt.must_call or not names:
         return None
     if len(names) == 1:
-        return names[0] if _DATA_TOOL.fullmatch(names[0]) else None
+        return names[0] if is_data_tool(names[0]) else None
     # Other frameworks name it after the class of the response. A model that has to call a tool with such a
     # name is being asked for data.
     classes = [name for name in names if name[0].isupper()]

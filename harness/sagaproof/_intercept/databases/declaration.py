@@ -8,16 +8,13 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Any, Final, Literal, TypeAlias
 
+from sagaproof._words import is_bookkeeping_column
 from sagaproof.errors import UsageError, suggest
 
 Row: TypeAlias = Mapping[str, Any]
 Cancelled: TypeAlias = Mapping[str, object] | Callable[[Row], object]
 
 _NAME: Final = re.compile(r"[A-Za-z]\w*", re.ASCII)
-_BOOKKEEPING: Final = re.compile(
-    r"(^|_)(updated|modified|changed)(_at|_on|_date|_time|At)?$|^(lock_|row_)?version(_id)?$"
-)
-"""Columns that every write changes, also one that restores the row."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +45,7 @@ class DatabaseSpec:
     def ignored_columns(self, table: str, columns: Iterable[str]) -> frozenset[str]:
         """Return the columns of a table that no check compares."""
         return frozenset(
-            one for one in columns if _BOOKKEEPING.search(one) or _matches(f"{table}.{one}", self.ignore)
+            one for one in columns if is_bookkeeping_column(one) or _matches(f"{table}.{one}", self.ignore)
         )
 
     def is_cancelled(self, table: str, row: Row) -> bool:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import sys
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
@@ -16,23 +15,7 @@ from sagaproof._intercept.failures.libraries import LIBRARIES, Library, library_
 from sagaproof._intercept.failures.source import error_classes, imports_of
 from sagaproof._intercept.mocks.origins import is_installed
 from sagaproof._wire.messages import Failure, header
-
-_MEANINGS: Final = {
-    "unrelated": r"Decode|Encode|Pars(e|ing)|Serializ|Config|Integrity|MultipleObjects|Cancel|Warning",
-    "refused": r"Refused|ConnectError|ConnectTimeout|Unreachable",
-    "timeout": r"Time[dD]?[oO]ut|Deadline",
-    "connection": r"Connection|Network|Transport|Disconnect|Socket",
-    "rate limit": r"RateLimit|Throttl|TooMany|Quota",
-    "not found": r"NotFound|NotAccessible|DoesNotExist|NoSuch|404",
-    "conflict": r"Conflict|Exists|Duplicate",
-    "auth": r"Auth(?!or[A-Z])|Unauth|Forbidden|Permission|Denied|Credential",
-    "rejection": r"Invalid|Validation|BadRequest|Unprocessable|Declin|Reject|Insufficient|Card|Permanent",
-    "server status": r"5(\d\d|xx|XX)",
-    "outage": r"Unavailable|Server|Internal|Gateway(Error)?$",
-    "temporary": r"Transient|Temporar|Retry?able",
-    "status": r"HTTP|Http|Status|Response",
-}
-"""Patterns of class names, by the kind of failure that they indicate. Any other name is `general`."""
+from sagaproof._words import meaning_of_error
 
 _OF_FAILURE: Final = {
     Failure.REFUSED: ("refused", "connection", "temporary", "general", "outage"),
@@ -106,10 +89,7 @@ def _is_specific(kind: type[Exception]) -> bool:
 
 
 def _meaning(kind: type[Exception]) -> str:
-    if kind is OSError:
-        return "connection"
-    matches = (meaning for meaning, pattern in _MEANINGS.items() if re.search(pattern, kind.__name__))
-    return next(matches, "general")
+    return "connection" if kind is OSError else meaning_of_error(kind.__name__)
 
 
 def _fitting_meanings(failed: FailedCall) -> tuple[str, ...]:

@@ -6,15 +6,11 @@ import inspect
 from collections.abc import Callable
 from contextlib import suppress
 from types import SimpleNamespace
-from typing import Any, Final
+from typing import Any
 
 from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._intercept.failures.libraries import Library
-
-_STATUSES: Final = frozenset({"status", "status_code", "http_status", "http_code", "response_code"})
-_RESPONSES: Final = frozenset({"response", "resp", "http_response", "raw_response"})
-_MESSAGES: Final = frozenset({"message", "msg", "text", "reason", "detail", "description", "error_message"})
-_MAPPINGS: Final = frozenset({"body", "data", "details", "json", "payload", "error_response"})
+from sagaproof._words import part_of_error
 
 
 def construct(kind: type[Exception], failed: FailedCall, transport: Library | None = None) -> Exception:
@@ -43,7 +39,8 @@ def _by_signature(kind: type[Exception], failed: FailedCall, transport: Library 
             if not args and not kwargs:
                 args.append(failed.message)
             continue
-        is_known = name in _MESSAGES or (failed.failure is None and name in _STATUSES | _RESPONSES)
+        part = part_of_error(name)
+        is_known = part == "message" or (failed.failure is None and part in {"status", "response"})
         if parameter.default is not parameter.empty and not is_known:
             continue
         value = _value(name, failed, transport)
@@ -55,15 +52,16 @@ def _by_signature(kind: type[Exception], failed: FailedCall, transport: Library 
 
 
 def _value(name: str, failed: FailedCall, transport: Library | None) -> Any:
-    if name in _STATUSES or name == "code":
+    part = part_of_error(name)
+    if part == "status" or name == "code":
         return failed.status
-    if name in _RESPONSES:
+    if part == "response":
         return _response(failed, transport)
     if name == "request":
         return getattr(_response(failed, transport), "request", None)
     if name == "headers":
         return failed.headers
-    if name in _MAPPINGS:
+    if part == "body":
         return failed.response.decoded() or {}
     return failed.message
 

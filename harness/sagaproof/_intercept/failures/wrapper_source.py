@@ -28,7 +28,7 @@ from sagaproof._intercept.mocks.origins import is_installed, is_property, origin
 from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._wire.messages import Effect, Target
 from sagaproof._wire.normalize import is_mock
-from sagaproof._wire.verbs import effect_of
+from sagaproof._words import effect_of
 
 _Scope: TypeAlias = ChainMap[str, Any]
 

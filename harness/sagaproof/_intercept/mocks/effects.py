@@ -38,28 +38,21 @@ from sagaproof._intercept.mocks.transports import (
     reaches_transport,
 )
 from sagaproof._wire.messages import Effect
-from sagaproof._wire.verbs import effect_of, is_message, verb_of, words_of
-
-_CLIENT_WORDS: Final = frozenset(
-    """
-    api billing bot broker bucket client conn gateway mailer notifier payments producer publisher sdk smtp
-    """.split()  # noqa: SIM905
+from sagaproof._words import (
+    configures_client,
+    effect_of,
+    gets_client,
+    is_client,
+    is_connection,
+    is_message,
+    is_monitor,
+    is_noun,
+    is_sending,
+    is_view,
+    verb_of,
+    words_of,
 )
-"""An object that has one of these words in its name is taken for a client."""
 
-_CONNECTION_WORDS: Final = frozenset({"api", "client", "connection", "session"})
-_FACTORY_WORDS: Final = _CONNECTION_WORDS | {"instance", "resource", "service"}
-_LOCAL_WORDS: Final = frozenset({"log", "logger", "logging", "metrics", "span", "statsd", "tracer"})
-_SETTINGS_WORDS: Final = frozenset(
-    """
-    argument callback credentials debuglevel handler header headers hook level listener option options proxy
-    timeout token
-    """.split()  # noqa: SIM905
-)
-"""A method whose name ends with one of these configures a client, as `set_timeout` does."""
-
-_CONNECTION_NAMES: Final = frozenset({"aclose", "close", "set_missing_host_key_policy"})
-_SENDING_NAMES: Final = frozenset({"call", "execute", "invoke", "request", "urlopen"})
 _VALUE_TYPES: Final = (
     str,
     bytes,
@@ -76,16 +69,8 @@ _VALUE_TYPES: Final = (
 _VALUE_NAMES: Final = frozenset(name for kind in (*_VALUE_TYPES, time) for name in dir(kind))
 """The methods of plain data, clocks and loggers."""
 
-_VIEW: Final = re.compile(
-    r"(as|can|has|is|iter|should|to)_.*|dict|json|model_(copy|dump.*)|raise_for_status|result|text"
-)
-"""A method that asks about an object, or reads a response."""
-
 _READING: Final = re.compile(r"(get|head)$|\s*select\s.*\sfrom\s", re.IGNORECASE | re.DOTALL)
 """A first argument that makes a call a read: an HTTP method or a query."""
-
-_NOUN: Final = re.compile(r"[A-Z]\w*|[a-z]+[^su]s")
-"""The name of a class or a collection, such as `Table` or `comments`."""
 
 _SCHEDULERS: Final = frozenset({"anyio", "asgiref", "asyncio", "functools", "starlette", "threading"})
 """Packages that call the functions that they are given."""
@@ -107,7 +92,7 @@ def effect_of_call(origin: Origin, caller: FrameType | None = None) -> Effect:
     effect = effect_of(origin.path)
     if effect is not Effect.UNKNOWN and not is_accessor(origin) and _is_remote(origin):
         # `create_client` may only build one, or create a customer.
-        is_builder = effect is Effect.WRITE and words_of(origin.path)[-1] in _CONNECTION_WORDS
+        is_builder = effect is Effect.WRITE and is_connection(origin.path)
         return Effect.LOCAL if is_builder and not _may_write(origin, SourceCall()) else effect
     call = (
         SourceCall() if caller is None else call_at(caller.f_code.co_filename, caller.f_code, caller.f_lasti)
@@ -127,7 +112,7 @@ def _may_write(origin: Origin, call: SourceCall) -> bool:
 def _evidence(origin: Origin, call: SourceCall) -> bool | tuple[FunctionType, type | None]:
     """Return whether a call may write, or the function whose body decides that, with its class."""
     name, real, known = _name_of(origin), unwrapped(origin.real), unwrapped(origin.nearest)
-    is_fetch = effect_of(name) is Effect.READ or _VIEW.fullmatch(name) or _is_made_by_factory(origin)
+    is_fetch = effect_of(name) is Effect.READ or is_view(name) or _is_made_by_factory(origin)
     if inspect.isclass(real) or _READING.match(call.text) or (is_fetch and not call.is_discarded):
         return False
     is_library = known is not None and is_installed(module_name(known))
@@ -142,7 +127,7 @@ def _evidence(origin: Origin, call: SourceCall) -> bool | tuple[FunctionType, ty
     if is_monitoring(origin) or not _looks_like_action(origin, call):
         return False
     # An SDK often names a read after what it returns.
-    return body if body and not (call.is_discarded or verb_of(name) or name in _SENDING_NAMES) else True
+    return body if body and not (call.is_discarded or verb_of(name) or is_sending(name)) else True
 
 
 def _is_made_by_factory(origin: Origin) -> bool:
@@ -152,24 +137,19 @@ def _is_made_by_factory(origin: Origin) -> bool:
 def _looks_like_action(origin: Origin, call: SourceCall) -> bool:
     """Judge a call whose code is not known by its name, and by what the caller does with the result."""
     name = _name_of(origin)
-    if (
-        _configures(origin)
-        or _VIEW.fullmatch(name)
-        or (name in {"copy", "replace"} and not call.is_discarded)
-    ):
+    if _configures(origin) or is_view(name) or (name in {"copy", "replace"} and not call.is_discarded):
         return False
     if verb_of(name):
         return effect_of(name) is Effect.WRITE
     # In `messages().send(...).execute()`, the call with the verb stands for the request.
     if name in _VALUE_NAMES or (
-        name in _SENDING_NAMES and not call.passed and not call.text and _is_on_result(origin.steps)
+        is_sending(name) and not call.passed and not call.text and _is_on_result(origin.steps)
     ):
         return False
-    if call.is_discarded or name in _SENDING_NAMES:
+    if call.is_discarded or is_sending(name):
         return True
-    is_handle = call.then and not (call.then in _VALUE_NAMES | _SENDING_NAMES or _VIEW.fullmatch(call.then))
-    is_client = name in _FACTORY_WORDS or not _CONNECTION_WORDS.isdisjoint(words_of(name)[-1:])
-    return not (is_handle or is_client or call.is_getter or _NOUN.fullmatch(name))
+    is_handle = call.then and not (call.then in _VALUE_NAMES or is_sending(call.then) or is_view(call.then))
+    return not (is_handle or is_connection(name) or call.is_getter or is_noun(name))
 
 
 @lru_cache(maxsize=1024)
@@ -217,19 +197,19 @@ def _stays_local(known: object, name: str, *, is_exact: bool) -> bool:
     if not is_exact and (package in _HOLDERS or real_attribute(type(known), "__getattr__")):
         return False
     # Another package may be given its transport, or have it in compiled code.
-    is_sent = effect_of(name) is Effect.WRITE or name in _SENDING_NAMES
+    is_sent = effect_of(name) is Effect.WRITE or is_sending(name)
     return (package in LOCAL_PACKAGES or not is_sent) and has_no_transport(known)
 
 
 def is_monitoring(origin: Origin) -> bool:
     """Whether a mock stands for a logger, metrics or the like."""
-    return any(_LOCAL_WORDS.intersection(words_of(name)) for name in (origin.service, *origin.steps[:-1]))
+    return any(is_monitor(name) for name in (origin.service, *origin.steps[:-1]))
 
 
 def is_accessor(origin: Origin) -> bool:
     """Whether a call only gets, configures or closes a client, or is one like `response.json()`."""
     name = origin.steps[-1] if origin.steps else ""
-    if not name.isidentifier() or name.startswith("__") or _is_factory(name) or _configures(origin):
+    if not name.isidentifier() or name.startswith("__") or gets_client(name) or _configures(origin):
         return True
     is_local = effect_of(name) is not Effect.WRITE or name in {"copy", "model_copy"}
     return is_local and _is_on_result(origin.steps)
@@ -239,20 +219,14 @@ def _configures(origin: Origin) -> bool:
     name = _name_of(origin)
     if verb_of(name) in {"register", "unregister"} and origin.steps[-2:-1] in {("events",), ("hooks",)}:
         return True
-    is_setting = verb_of(name) in {"add", "get", "register", "set"} and words_of(name)[-1] in _SETTINGS_WORDS
-    return is_setting or name in _CONNECTION_NAMES
-
-
-def _is_factory(name: str) -> bool:
-    words = words_of(name)
-    return bool(words) and words[-1] in _FACTORY_WORDS and verb_of(name) in {"", "get", "load"}
+    return configures_client(name)
 
 
 def _is_on_result(steps: tuple[str, ...]) -> bool:
     """Whether the steps pass through the result of a read or a write."""
     calls = (name for name, following in pairwise(steps) if following == CALL)
-    calls = (name for name in calls if not name.startswith("__") and not _is_factory(name))
-    return any(verb_of(name) or name in _SENDING_NAMES for name in calls)
+    calls = (name for name in calls if not name.startswith("__") and not gets_client(name))
+    return any(verb_of(name) or is_sending(name) for name in calls)
 
 
 def _is_remote(origin: Origin) -> bool:
@@ -266,7 +240,7 @@ def _is_remote(origin: Origin) -> bool:
         return False
     if inspect.isclass(origin.owner):
         names.append(origin.owner.__name__)
-    if any(_CLIENT_WORDS.intersection(words_of(name)) for name in names):
+    if any(is_client(name) for name in names):
         return True
     if known is None:
         return is_message(origin.path)
