@@ -474,3 +474,65 @@ def is_free_text(word: str) -> bool:
 def ends_period(name: str) -> bool:
     """Whether a date is named like the end of a period."""
     return _has(name, "end until checkout out return to")
+
+
+# Recorded requests
+
+STATUS_FIELDS: Final = ("status", "state", "outcome", "ok", "success", "succeeded", "result", "error")
+"""The parts of a result that may say how it went."""
+
+_MAIL: Final = "(e|g|send)?mail(er|gun|jet)? sms notif(y|ier|ication) ses twilio"
+
+
+def is_notification(name: str) -> bool:
+    """Whether a service or a route is named like one that sends a message to a person."""
+    return _has(name, f"{_MAIL} (aio)?smtp(lib)? slack telegram discord")
+
+
+def is_about_messages(name: str) -> bool:
+    """Whether a service or a route is named like one that sends a message to a person or a program."""
+    return _has(name, f"{_MAIL} message repl(y|ie) send(er|grid)? publish(er)?")
+
+
+def is_alert(name: str) -> bool:
+    """Whether a route is named like one that alerts the operators."""
+    return _has(name, "alert slack pager(duty)? opsgenie incident escalat(e|ion) (web)?hook")
+
+
+def is_undo(name: str) -> bool:
+    """Whether a route is named like one that takes something back."""
+    verbs = "delete cancel(l?ation)? refund release rever(t|se|sal) undo void remove roll_back restore revoke"
+    return _has(name, " ".join(f"a?{verb}" for verb in f"{verbs} terminate destroy abort".split()))
+
+
+def is_relation(route: str) -> bool:
+    """Whether a route adds something that an object has once, however often it is added."""
+    kinds = "assignee follower label link member permission reaction reviewer role tag watcher"
+    return any(_has(word, kinds) for word in words_of(route)[-1:])
+
+
+def is_question(name: str) -> bool:
+    """Whether a function is named like one that only checks something."""
+    return re.match(r"(can|check(?! (out|in)\b)|has|is|validate) ", _spaced(name)) is not None
+
+
+def is_idempotency_key(name: str) -> bool:
+    """Whether a header or a field of a request is one. Unlike in a tool, a plain `key` is none."""
+    return _has(name, r"idempoten\w* pay_pal_request_id client_(request_)?token deduplication_id")
+
+
+def names_object(path: str) -> bool:
+    """Whether the value of a field may appear in the address of its object."""
+    return _ends_with(path, "id uuid key slug sid name ref reference")
+
+
+def may_hold_id(path: str) -> bool:
+    """Whether a field, or one that it is nested in, may hold the id of a new object."""
+    is_id = any(_ends_with(name, f"{_IDS} uuid name sku code token sid") for name in path.split("."))
+    return is_id or re.search("[a-z](Arn|Url)$", path) is not None
+
+
+def is_table_of_records(name: str) -> bool:
+    """Whether a table is named like one that holds no business state."""
+    logs = r"audit\w* histor\w+ \w+history log_entr(y|ie)"
+    return _has(name, f"{logs} attempt cache event job lock log outbox queue session task token")

@@ -48,6 +48,7 @@ def explore(
     redeliver: bool | Callable[..., Any] = False,
     saga_call: int | None = None,
     no_leftovers: Mapping[str, Sequence[str]] | None = None,
+    compare_runs: bool = False,
     **options: Unpack[ExploreOptions],
 ) -> Callable[[Callable[P, object]], Callable[P, None]]: ...
 def explore(
@@ -74,6 +75,7 @@ def explore(
     redeliver: bool | Callable[..., Any] = False,
     saga_call: int | None = None,
     no_leftovers: Mapping[str, Sequence[str]] | None = None,
+    compare_runs: bool = False,
     **options: Unpack[ExploreOptions],
 ) -> Any:
     """Run the saga of a test under each plan of faults, and fail the test if a check is violated.
@@ -131,6 +133,8 @@ def explore(
         no_leftovers: The writes that must not stay after a failure, by its plan:
             `{"mail.send.1=422": ["billing.create_invoice"]}`. These plans are run at every level, and neither
             an exception nor a log record excuses such a write.
+        compare_runs: Whether to apply the rules of the audit too, as a test from `init --from-test` does. At
+            level basic, they decide whether a saga may return after a failure. It needs pytest and `saga`.
         **options: The options of the campaign, below. pytest's command line overrides them, and they override
             `[tool.sagaproof]`.
 

@@ -77,8 +77,10 @@ class Exploration:
     redeliver: bool | Callable[..., Any] = False
     saga_call: int | None = None
     no_leftovers: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    compare_runs: bool = False
 
     def __post_init__(self) -> None:
+        self._check_comparison()
         self._check_saga_call()
         self._check_redelivery()
         if bool(self.scripts) != (self.agent is not None):
@@ -110,6 +112,17 @@ class Exploration:
         self.settings()  # validates the options
         RetryBudgets(self.attempts)
         NoLeftovers(self.no_leftovers)
+
+    def _check_comparison(self) -> None:
+        if self.compare_runs is False:
+            return
+        if self.compare_runs is not True:
+            problem, advice = f"compare_runs={self.compare_runs!r} is not valid", "Pass True or False."
+        elif self.saga is None or isinstance(self.saga, WorkflowClass):
+            problem, advice = "compare_runs= needs a function, a task or a route as saga=", "Remove it."
+        else:
+            return
+        raise UsageError(problem, where=self.name, advice=advice)
 
     def _check_saga_call(self) -> None:
         if self.saga_call is None:

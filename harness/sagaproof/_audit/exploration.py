@@ -20,15 +20,17 @@ from sagaproof._audit.results import ActionResult, SiteState, furthest, no_resul
 from sagaproof._checks.fate.policy import Suspicion
 from sagaproof._drivers.existing_test import HostedSaga, described
 from sagaproof._inference.actions import Action, find_actions, select_action
+from sagaproof._inference.comparison import Comparison
 from sagaproof._inference.inference import Inference
 from sagaproof._inference.reactions import Place
-from sagaproof._inference.recorded_rows import SECOND_ATTEMPT, rows_of
+from sagaproof._inference.recorded_rows import SECOND_ATTEMPT
+from sagaproof._inference.recorded_runs import Recorded
 from sagaproof._inference.recorder import OnlyReads, Recorder, TestsFailure
 from sagaproof._inference.recording import Recording
 from sagaproof._inference.repeated_test import RepeatedTest
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.notice import incomplete
-from sagaproof._model.plan import Plan
+from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._plugin.scan import relative_nodeid
 from sagaproof._plugin.session import PytestSession
@@ -45,6 +47,7 @@ from sagaproof._run.environment import STOPPED_RUNS
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.containment import Containment
 from sagaproof._search.campaign import Campaign
+from sagaproof._search.collector import Collector
 from sagaproof._search.fault_free import describe_exception
 from sagaproof._search.settings import Settings
 from sagaproof.errors import SagaproofError
@@ -101,7 +104,7 @@ def replay_plan(item: pytest.Function, context: Context, plan: Plan) -> ActionRe
     if SECOND_ATTEMPT in plan:
         audited.replay_row(plan)
     else:
-        audited.explore(float("inf"))
+        audited.explore(float("inf"), plan)
     return audited.result
 
 
@@ -122,6 +125,8 @@ class AuditedAction:
         self.waits_for_others = self.is_postponed = False
         self.is_suspect = False
         """Whether a fault has met a handler or left something behind."""
+        self.has_finding = False
+        """Whether the runs so far show a problem, which further ones may still explain."""
         self.cost = float("inf")
         """The seconds that one fault at each call would take, for each site that only this action reaches."""
 
@@ -131,23 +136,27 @@ class AuditedAction:
         began = real_time.monotonic()
         with self._recorder(deadline) as (test, recorder):
             recording = recorder.reject(writes)
-            self._note(recording)
+            self._note(recording, self._compare(recording))
             seconds_of_run = (real_time.monotonic() - began) / test.count
             self.cost = seconds_of_run * len(recording.fault_free.calls) / len(keys)
 
-    def explore(self, deadline: float) -> None:
-        """Record all faults and judge them."""
+    def explore(self, deadline: float, plan: Plan | None = None) -> None:
+        """Record all faults and judge them. With a plan, only its run is reported."""
         with self._recorder(deadline) as (test, recorder):
-            recording = recorder.record()
-            self._note(recording)
-            inference, database_error = Inference(recording), recording.database_error
-            self._judge(test, recording, inference, deadline)
-            if not self.result["is_explored"] and inference.tables is not None and not _is_past(deadline):
-                database_error = self.result["reason"]
-                self._judge(test, recording, Inference(recording, with_database=False), deadline)
-            if database_error:
-                self.result["messages"].insert(0, f"gap: its database is left out, because {database_error}")
-                self.result["gaps"].append("database writes")
+            recording = recorder.record(lambda one: self._compare(one).examples(), plan or EMPTY)
+            inference = Inference(self._action, recording)
+            comparison = Comparison(recording, inference.declared, self._settings(), plan)
+            self._note(recording, comparison, is_whole=True)
+            self._leave_database_out(recording.database_error)
+            campaign = None
+            if inference.needs_checks or not comparison.is_enough:
+                campaign = self._check(test, comparison, inference, deadline)
+            if campaign is None and comparison.has_runs:
+                campaign = comparison.campaign(self._scenario)
+                if self.result["reason"]:
+                    Collector(campaign).incomplete(self.result["reason"])
+            if campaign is not None:
+                self._conclude(test, campaign, comparison, inference)
         for key, state in self.states.items():
             if state is SiteState.FAULTED and not _is_past(deadline):
                 self.states[key] = SiteState.UNJUDGED
@@ -160,7 +169,7 @@ class AuditedAction:
             if run.history.is_aborted:
                 self.result["reason"] = "the run was stopped"
                 return
-            self._note(recording)
+            self._note(recording, self._compare(recording))
             campaign = Campaign(
                 self.result["name"], self._settings(), (), replayed=(run.again or run).history
             )
@@ -187,7 +196,12 @@ class AuditedAction:
         self.result["reason"], self.is_postponed = "", False
         with _repeating(self._item, self._context, self.result) as test:
             try:
-                yield test, Recorder(test, self._action, deadline, happy_path_only=self.waits_for_others)
+                yield (
+                    test,
+                    Recorder(
+                        Recorded.of(test, self._action), deadline, happy_path_only=self.waits_for_others
+                    ),
+                )
             except TestsFailure:
                 self.is_postponed = True
             except OnlyReads:
@@ -200,7 +214,7 @@ class AuditedAction:
     def _reach(self, key: str, state: SiteState) -> None:
         self.states[key] = furthest(self.states.get(key, state), state)
 
-    def _note(self, recording: Recording) -> None:
+    def _note(self, recording: Recording, comparison: Comparison, *, is_whole: bool = False) -> None:
         """Keep the rows of a recording, and which sites it has given a fault."""
         for key, write in self._writes.items():
             calls = [call for call in recording.fault_free.calls if call.repeats(write)]
@@ -213,55 +227,75 @@ class AuditedAction:
         name, sites = self.result["name"], PathShortener(stable=self._context.session.options.stable)
         rows = [
             failure_part(row, sites, replay_line(name, row.plan, OPAQUE), action=self._action.name)
-            for row in rows_of(recording)
+            for row in comparison.rows(with_warnings=is_whole)
         ]
         if rows:
             redactor = Redactor(self._settings().redact, [recording.fault_free.history], name)
             merged = merge_rows([*map(redactor.scenario, merge_rows(rows)), *self._rows()])
             self.result["rows"] = [row.model_dump_json() for row in merged]
         meets_handler = any(run.meets_handler for run in recording.faulted)
+        self.has_finding = bool(comparison.problems)
         self.is_suspect = meets_handler or any(row.has_leftovers for row in rows)
         self.result["reason"] = next(iter(recording.errors), "")
 
     def _rows(self) -> tuple[FailurePart, ...]:
         return tuple(map(FailurePart.model_validate_json, self.result["rows"]))
 
-    def _judge(self, test: RepeatedTest, recording: Recording, inference: Inference, deadline: float) -> None:
-        result = self.result
+    def _compare(self, recording: Recording) -> Comparison:
+        return Comparison(recording, Inference(self._action, recording).declared, self._settings())
+
+    def _leave_database_out(self, reason: str) -> None:
+        if reason:
+            self.result["messages"].insert(0, f"gap: its database is left out, because {reason}")
+            self.result["gaps"].append("database writes")
+
+    def _check(
+        self, test: RepeatedTest, comparison: Comparison, inference: Inference, deadline: float
+    ) -> Campaign | None:
+        """Explore the action with its inferred declarations. Return None if that gives no verdict."""
         try:
-            campaign = self._run_campaign(test, recording, inference, deadline)
+            campaign = self._run_campaign(test, comparison, inference, deadline)
         except SagaproofError as error:
-            result["reason"] = error.what
-            return
-        if campaign.was_interrupted:
-            raise KeyboardInterrupt
+            reason = error.what
+        else:
+            if campaign.was_interrupted:
+                raise KeyboardInterrupt
+            reason, has_verdict = _shortfall(campaign, self._context.session.report_of(campaign).scenarios[0])
+            if has_verdict:
+                self.result["reason"] = reason
+                return campaign
+        if inference.tables is not None and not _is_past(deadline):
+            self._leave_database_out(reason)
+            inference = Inference(self._action, comparison.recording, with_database=False)
+            return self._check(test, comparison, inference, deadline)
+        self.result["reason"] = (
+            f"only the rules were applied, and no checks: {reason}" if comparison.has_runs else reason
+        )
+        return None
+
+    def _conclude(
+        self, test: RepeatedTest, campaign: Campaign, comparison: Comparison, inference: Inference
+    ) -> None:
+        result, recording = self.result, comparison.recording
+        comparison.add_to(campaign)
         report = self._context.session.report_of(campaign)
-        part = report.scenarios[0]
-        result["reason"], result["is_explored"] = _shortfall(campaign, part)
-        if not result["is_explored"]:
-            return
-        if inference.unrecorded:
-            result["reason"] = (
-                f"its time ran out, so {len(inference.unrecorded)} of its faults were not tried"
-            )
-        judged = {where.operation for (where, _), cell in campaign.cells.items() if cell.runs}
-        is_whole = not campaign.errors and not any(level.unfinished for level in campaign.levels)
+        part, result["is_explored"] = report.scenarios[0], True
+        if recording.skipped:
+            result["reason"] = f"its time ran out, so {len(recording.skipped)} of its faults were not tried"
         for key, write in self._writes.items():
-            calls = (call for call in recording.fault_free.calls if call.repeats(write))
-            is_faulted = self.states.get(key) is SiteState.FAULTED
-            if is_faulted and (is_whole or not judged.isdisjoint(map(inference.operation_of, calls))):
+            if any(not run.history.is_aborted for run in recording.runs_that_fail(write)):
                 self.states[key] = SiteState.EXPLORED
         keep = f"sagaproof init --from-test {shlex.quote(self._nodeid)}"
         if self._action.label:
             keep += f" --action {shlex.quote(self._action.label)}"
-        problems = [_with_guesses(problem, part, inference, keep) for problem in part.problems]
+        problems = [_with_guesses(problem, part, inference, comparison, keep) for problem in part.problems]
         problems = [_at_callers(problem, inference, self._context.helpers) for problem in problems]
         part = self._publish(report, problems=tuple(problems), runs=result["runs"] + test.count)
         self._summarize(part, inference)
         result["warnings"] += [caveat.text for caveat in campaign.warnings if isinstance(caveat, Suspicion)]
 
     def _run_campaign(
-        self, test: RepeatedTest, recording: Recording, inference: Inference, deadline: float
+        self, test: RepeatedTest, comparison: Comparison, inference: Inference, deadline: float
     ) -> Campaign:
         options = self._context.session.options
         name = self._scenario
@@ -278,7 +312,8 @@ class AuditedAction:
             project = options.project.model_copy(update={"allow_hosts": (), "hosts": {}})
             subject = subject_of_test(exploration, name, {}, world, project, runs=test)
             assert isinstance(subject.host, HostedSaga)
-            subject.host.reuse(recording.entry)
+            subject.host.reuse(comparison.recording.entry)
+            subject = replace(subject, ruled=comparison.ruled())
             # The recorded rows are shown instead. They have second attempts, and rest on no declaration.
             return replace(run_campaign(subject, settings, options.selection, world=world), rows=[])
         finally:
@@ -288,7 +323,6 @@ class AuditedAction:
         result, new = self.result, new_problems(part)
         result["problems"] = [problem.model_dump_json() for problem in new]
         result["known"] = len(part.problems) - len(new)
-        result["accepted"] = list(inference.accepted_failures())
         result["messages"] += map(str, [*notice_messages(part, verbose=True), *effect_warnings(part)])
         result["gaps"] += [name for name in gap_names(part) if name != STOPPED_RUNS]  # each is named
         for notice in part.notices:
@@ -328,11 +362,14 @@ def _shortfall(campaign: Campaign, part: ScenarioPart) -> tuple[str, bool]:
     return reason, not part.errors
 
 
-def _with_guesses(problem: ProblemPart, part: ScenarioPart, inference: Inference, keep: str) -> ProblemPart:
+def _with_guesses(
+    problem: ProblemPart, part: ScenarioPart, inference: Inference, comparison: Comparison, keep: str
+) -> ProblemPart:
     failed = {injection.point.operation.partition(".")[0] for injection in Plan.parse(problem.plan)}
     assumed = [notice.text for notice in part.notices if notice.kind == "note" and notice.subject in failed]
-    guesses = (*inference.guesses_behind(problem), *(text.partition(";")[0] for text in assumed[:1]))
-    return problem.model_copy(update={"guesses": guesses, "keep": keep})
+    guesses = [*inference.guesses_behind(problem), *comparison.guesses_behind(problem.id)]
+    guesses += [text.partition(";")[0] for text in assumed[:1]]
+    return problem.model_copy(update={"guesses": tuple(dict.fromkeys(guesses)), "keep": keep})
 
 
 def _at_callers(problem: ProblemPart, inference: Inference, helpers: Collection[Place]) -> ProblemPart:

@@ -39,10 +39,9 @@ class ActionResult(TypedDict):
     """The exploration of one action. `name` is that of its scenario, and `reason` says why it fell short.
 
     `problems` and `rows` are JSON texts. `whole` is the report as JSON, if that is needed at the end. `trace`
-    is that of a replay without problems. `accepted` describes the failures that the code seems to accept on
-    purpose, and `assumed` names the services whose exceptions are not known. `runs` counts every call of the
-    test function. `stopped` has what its error paths were kept from doing. `messages` are printed with -v.
-    Without it, the `gaps` and `warnings` of all actions are condensed.
+    is that of a replay without problems. `assumed` names the services whose exceptions are not known. `runs`
+    counts every call of the test function. `stopped` has what its error paths were kept from doing.
+    `messages` are printed with -v. Without it, the `gaps` and `warnings` of all actions are condensed.
     """
 
     name: str
@@ -53,7 +52,6 @@ class ActionResult(TypedDict):
     problems: list[str]
     rows: list[str]
     known: int
-    accepted: list[str]
     assumed: list[str]
     stopped: list[str]
     messages: list[str]
@@ -74,7 +72,6 @@ def no_result(name: str) -> ActionResult:
         "problems": [],
         "rows": [],
         "known": 0,
-        "accepted": [],
         "assumed": [],
         "stopped": [],
         "messages": [],

@@ -83,6 +83,7 @@ class Rounds:
 
     def _second_round(self, pending: list[AuditedAction]) -> None:
         pending.sort(key=lambda audited: audited.cost / (_WEIGHT_OF_SUSPECTS if audited.is_suspect else 1))
+        pending.sort(key=lambda audited: not audited.has_finding)
         for audited in pending:
             if not self._has_time():
                 break

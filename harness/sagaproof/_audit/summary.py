@@ -111,10 +111,10 @@ def _height(lines: Iterable[str], width: int) -> int:
 
 
 def _main_rows(rows: list[FailurePart], room: int, width: int) -> list[FailurePart]:
-    """Return the rows with leftovers that matter most: as many as fit, and at least one."""
+    """Return the rows with warnings or leftovers that matter most: as many as fit, and at least one."""
     by_call: dict[tuple[str, str], FailurePart] = {}
     for row in sorted(rows, key=importance):
-        if row.has_leftovers:
+        if row.has_leftovers or row.warnings:
             by_call.setdefault((row.site, row.fails), row)
     # The first row of another action says more than the second of this one.
     firsts = {row.action: row for row in reversed(by_call.values())}
@@ -151,7 +151,6 @@ def _details(actions: list[ActionResult], results: Results) -> Iterator[str]:
             f"gap: {action['name']}: {action['reason']}" if action["reason"] else f"{action['name']}: {found}"
         )
         yield from _stopped_lines(action)
-        yield from (f"  warning: {text}" for text in action["accepted"])
         yield from (f"  {message}" for message in action["messages"])
     for site in sorted(results["sites"].values(), key=lambda site: site["text"]):
         yield f"{site['text']}: {site['state']}"
@@ -180,12 +179,10 @@ def _condensed(actions: list[ActionResult], results: Results) -> Iterator[str]:
     yield from messages[:_GAPS_MAX]
     if len(messages) > _GAPS_MAX:
         yield f"gaps and warnings: {len(messages) - _GAPS_MAX} more with -v"
-    accepted = {text.partition(" ")[0].partition("=")[0] for one in actions for text in one["accepted"]}
     assumptions: dict[str, Collection[str]] = {
         "write": results["assumed_writes"],
         "read": results["assumed_reads"],
         "exception type": {service for action in actions for service in action["assumed"]},
-        "accepted failure": accepted,
     }
     if counts := [plural(len(names), noun) for noun, names in assumptions.items() if names]:
         yield f"assumed: {', '.join(counts)}; see -v"
@@ -205,6 +202,8 @@ def _totals(results: Results, problems: list[ProblemPart], rows: list[FailurePar
         found += f", of which {guessed} {'rests' if guessed == 1 else 'rest'} on a guess"
     if known := sum(action["known"] for action in results["actions"]):
         found += f"; {known} more in the baseline"
+    if warnings := {(row.site, text) for row in rows for text in row.warnings}:
+        found += f"; {plural(len(warnings), 'warning')}"
     if leftovers := leftovers_text(rows):
         found += f"; {leftovers}"
     yield found

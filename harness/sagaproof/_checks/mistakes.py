@@ -66,6 +66,7 @@ class Mistake(StrEnum):
     WRITE_AFTER_FAILURE = "write-after-failure"
     NO_ROLLBACK = "no-rollback"
     INEFFECTIVE_COMPENSATION = "ineffective-compensation"
+    LOST_DATA = "lost-data"
 
 
 class _Impact(Enum):
@@ -119,6 +120,7 @@ _ENTRIES: Final[dict[str, _Entry]] = {
         (_M.UNRECORDED_CALL, _EFFECT, "a failure between {} and its record repeats or loses the call"),
         (_M.WRITE_AFTER_FAILURE, _EFFECT, "a task that outlives the failed saga still calls {}"),
         (_M.FALSE_FAILURE, _EFFECT, "the saga reports a failure although {} succeeded"),
+        (_M.LOST_DATA, _EFFECT, "a failure around {} loses data"),
         (_M.LOST_EVENT, _SILENCE, "an event is lost, and the work of its handler is never done"),
         (_M.DEADLOCK, _SILENCE, "a saga can wait for a lock forever"),
         (_M.MISSING_ESCALATION, _SILENCE, "{} can be left behind without an escalation that names it"),

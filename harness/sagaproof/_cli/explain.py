@@ -20,10 +20,11 @@ from sagaproof._api.registry import Planted, planted
 from sagaproof._checks import catalogue
 from sagaproof._checks.base import Builtin
 from sagaproof._checks.mistakes import Mistake, severity_text, title_of
+from sagaproof._checks.rules.catalogue import RULES, Rule
 from sagaproof._cli.common import Output
 from sagaproof._cli.listing import fault_data
 from sagaproof._model.fault_table import FAULTS
-from sagaproof._problems.advice import general_advice
+from sagaproof._problems.advice import OPERATIONS, general_advice
 from sagaproof._report.check_docs import Explanation, error_pages, explanations
 from sagaproof._search.levels import LEVELS, Profile
 from sagaproof._sometimes.agent import gave_up_at
@@ -75,6 +76,8 @@ def _pages() -> Iterator[tuple[str, Callable[[], str]]]:
         yield mistake.value, partial(_problem_page, mistake)
     for slug, check in explanations().items():
         yield slug, partial(_check_page, check)
+    for slug, rule in RULES.items():
+        yield slug, partial(_rule_page, rule)
     for state in sometimes():
         yield state.slug, partial(_sometimes_page, state)
     for name, level in LEVELS.items():
@@ -98,6 +101,15 @@ def _other_ids() -> Iterator[tuple[str, str]]:
 def _check_page(check: Explanation) -> str:
     parts = [f"# {check.slug}", f"**{check.effect}**", "\n".join(_facts(check)), check.page.strip()]
     return "\n\n".join([*parts, _skip_hint(check), "## Exact definition", check.exactly]) + "\n"
+
+
+def _rule_page(rule: Rule) -> str:
+    paragraphs = (
+        f"A rule of the audit, which reports the problem `{rule.mistake}`: {rule.title.format('a call')}.",
+        "## The fix",
+        rule.fix.replace(OPERATIONS, "the call"),
+    )
+    return "\n\n".join([f"# {rule.slug}", *(textwrap.fill(text, _WIDTH) for text in paragraphs)]) + "\n"
 
 
 def _sometimes_page(state: Sometimes) -> str:

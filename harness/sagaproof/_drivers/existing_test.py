@@ -191,7 +191,7 @@ class HostedSaga(HostedTest):
         self.adopt_thread: Callable[[], None] = lambda: None
         self._entry = EntryPoint(saga)
         self._claim = claim
-        self._claimed_arguments = _keyword_only_parameters(claim)
+        self._claimed_arguments = keyword_only_parameters(claim)
         self._is_constant = isinstance(saga, FunctionType) and _returns_one_constant(saga)
         self._outcome: Callable[[], Any] | None = None
         self._usual_status: object = None
@@ -258,7 +258,7 @@ class HostedSaga(HostedTest):
         is_own_result = self._outcome is not None  # and not that of `recover`
         if self._claim is not None and is_own_result:
             return self._claim(result)
-        code = _http_status(result) if is_own_result else None
+        code = http_status(result) if is_own_result else None
         status = _status_of(result) if code is None else (code, _status_in_body(result))
         if self._fault_free:
             self._usual_status = status
@@ -393,7 +393,7 @@ def _raiser(error: BaseException) -> Callable[[], Any]:
     return raise_again
 
 
-def _keyword_only_parameters(claim: Callable[..., object] | None) -> list[str]:
+def keyword_only_parameters(claim: Callable[..., object] | None) -> list[str]:
     """Return the names of the saga's arguments that a claim takes in place of its result."""
     parameters = inspect.signature(claim).parameters.values() if inspect.isfunction(claim) else ()
     names = [parameter.name for parameter in parameters if parameter.kind is parameter.KEYWORD_ONLY]
@@ -413,7 +413,7 @@ def _returns_one_constant(function: FunctionType) -> bool:
     return len(returned) == 1
 
 
-def _http_status(result: Any) -> int | None:
+def http_status(result: Any) -> int | None:
     """Return the status code of a result that is an HTTP response, of any framework or an AWS Lambda."""
     if isinstance(result, dict):
         code = result.get("statusCode")

@@ -62,13 +62,6 @@ class ServiceGuess:
         """Return the declared write that a call matches."""
         return self.writes.get(self.route_of(call) or "")
 
-    def can_be_duplicated(self, call: Call) -> bool:
-        """Whether a call is a declared write that neither a key nor its kind makes safe to repeat."""
-        write = self.write_of(call)
-        if write is None or self.key or call.request.target.method in {"PUT", "DELETE"}:
-            return False
-        return write.options.keys().isdisjoint({"key", "idempotent"})
-
     def declared(self, address: str, name: str) -> ObservedService:
         """Return the declaration."""
         writes = [write(route, **guess.options) for route, guess in self.writes.items()]

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from itertools import filterfalse
 from typing import Any, Final
 
 from sagaproof._checks.mistakes import Mistake
-from sagaproof._inference.accepted import COMMIT, guess_accepted, unrecorded_faults
+from sagaproof._drivers.celery_task import task_of
+from sagaproof._inference.actions import Action
 from sagaproof._inference.guesses import unique_name
-from sagaproof._inference.outcomes import ClaimGuess, guess_claim, looks_successful
+from sagaproof._inference.outcomes import ClaimGuess, guess_claim, has_failed
 from sagaproof._inference.recorded_rows import RecordedConsequences, shortest_plan
+from sagaproof._inference.recorded_runs import ATTEMPTS
 from sagaproof._inference.recording import (
     APPLIED_ERROR,
     ERROR_PAGE,
@@ -22,7 +23,6 @@ from sagaproof._inference.recording import (
     Recording,
     Run,
 )
-from sagaproof._inference.repeats import accepted_repeats
 from sagaproof._inference.services import guess_services
 from sagaproof._inference.write_watcher import is_guessed_write
 from sagaproof._intercept.databases.declaration import database
@@ -30,7 +30,9 @@ from sagaproof._model.claim import Claim
 from sagaproof._model.event import Called
 from sagaproof._model.plan import Plan
 from sagaproof._report.schema import ProblemPart
+from sagaproof._wire.declarations import ObservedService
 from sagaproof._wire.endpoints import READ, endpoints_of
+from sagaproof._words import is_table_of_records
 
 _ABOUT_PIVOTS: Final = frozenset(
     {
@@ -41,12 +43,7 @@ _ABOUT_PIVOTS: Final = frozenset(
     }
 )
 _NOT_ABOUT_UNDOS: Final = frozenset({Mistake.IGNORED_FAILURE, Mistake.DUPLICATE_WRITE})
-_RECORDS: Final = re.compile(
-    r"audit|histor|logentr|(^|_)(attempt|cache|event|job|lock|log|outbox|queue|session|task|token)s?($|_)",
-    re.IGNORECASE,
-)
-"""The names of tables that hold no business state."""
-
+COMMIT: Final = "db.commit"
 _ABOUT_ROWS: Final = frozenset({Mistake.PIVOT_BEFORE_COMMIT, Mistake.ROWS_LEFT})
 
 _NEAREST_BASIC: Final = {REFUSED: OUTAGE, ERROR_PAGE: OUTAGE, APPLIED_ERROR: LOST}
@@ -57,10 +54,10 @@ def _further_faults(recording: Recording, claim: ClaimGuess | None) -> list[str]
     """Return those of these faults after which some run goes differently than after the basic one."""
     conduct = {}
     for run in recording.faulted:
-        if run.fault:
+        if run.fault and not run.form:
             calls = [(called.point, called.args) for called in run.history.of(Called)]
-            ending = (run.history.ending.how, looks_successful(run, claim), run.states)
-            reports = (len(run.history.logs), run.reaction, run.passed_to)
+            ending = (run.history.ending.how, has_failed(run.returned, claim), run.states)
+            reports = (len(run.history.logs), run.trace.lines.keys())
             conduct[run.history.plan[0].point, run.fault] = (calls, ending, reports)
     differing = {
         fault
@@ -70,17 +67,26 @@ def _further_faults(recording: Recording, claim: ClaimGuess | None) -> list[str]
     return sorted(differing)
 
 
+def _ends_oddly(run: Run) -> bool:
+    """Whether a run does not end, outlasts its fault, leaves tasks running, or fails with no cause."""
+    history = run.history
+    if history.ending.how == "hung" or history.ending.background is not None:
+        return True
+    return ATTEMPTS in history.injected.values() or (
+        bool(run.raised) and all(call.ok for call in history.calls)
+    )
+
+
 class Inference:
     """The declarations inferred from a recording. `services` and `names` are keyed by address.
 
-    `tables` are the business tables, or None if no database is declared. `at_least_once` has the operations
-    that may be repeated. Like `best_effort` and `exclude`, it maps each to the reason. `families`
+    `tables` are the business tables, or None if no database is declared. `families`
     adds the faults beyond level basic that the code treats differently.
     """
 
-    def __init__(self, recording: Recording, *, with_database: bool = True) -> None:
+    def __init__(self, saga: Action, recording: Recording, *, with_database: bool = True) -> None:
         self._recording = recording
-        self.saga = recording.saga
+        self.saga = saga
         self.services = guess_services(recording)
         self.names: dict[str, str] = {}
         for address in self.services:
@@ -95,23 +101,33 @@ class Inference:
             for endpoint in reversed(list(endpoints_of(service)))  # a write comes before its own undo
         }
         self.claim = guess_claim(recording)
-        self.best_effort, self.exclude = guess_accepted(recording, self.claim, self.operation_of)
-        self.unrecorded = unrecorded_faults(recording, self.operation_of)
-        self.exclude |= dict.fromkeys(sorted(self.unrecorded), "left out when the time ran out")
-        self.at_least_once = {
-            self.operation_of(call): reason
-            for call, reason in accepted_repeats(recording)
-            if self.services[call.address].can_be_duplicated(call)
-        }
         self.families = [f"+{name}" for name in _further_faults(recording, self.claim)]
         calls = (call for run in (recording.fault_free, *recording.faulted) for call in run.calls)
         self._guessed = {self.operation_of(call) for call in calls if is_guessed_write(call.request.target)}
         self.tables: list[str] | None = None
         if with_database and recording.fault_free.commits:
             # Rows that were committed earlier may well be meant to stay, and only the user knows.
-            self.tables = sorted(filterfalse(_RECORDS.search, recording.fault_free.open_tables))
-        else:
-            self.exclude = {cell: why for cell, why in self.exclude.items() if not cell.startswith(COMMIT)}
+            self.tables = sorted(filterfalse(is_table_of_records, recording.fault_free.open_tables))
+
+    @property
+    def declared(self) -> list[ObservedService]:
+        """The declarations of the services."""
+        return list(self._declared.values())
+
+    @property
+    def needs_checks(self) -> bool:
+        """Whether the checks can find something that the rules cannot. Most actions have no rollback."""
+        usual = self._recording.fault_free.history
+        has_undo = any(write.undos for service in self.declared for write in service.writes)
+        has_batch = any(call.operation.batch is not None for call in usual.calls)
+        is_task = task_of(self.saga.value) is not None  # a worker retries it
+        return (
+            has_undo
+            or has_batch
+            or is_task
+            or bool(self.tables)
+            or any(map(_ends_oddly, self._recording.faulted))
+        )
 
     def operation_of(self, call: Call) -> str:
         """Return the name that a recorded call has under these declarations."""
@@ -122,7 +138,12 @@ class Inference:
         """Return the value of `no_leftovers=` that forbids each row which one fault leads to."""
         plans: dict[tuple[object, tuple[str, ...]], Plan] = {}
         for run in self._recording.faulted:
-            if not run.fault or run.history.is_aborted or (run.failed_call is None and self.tables is None):
+            if (
+                not run.fault
+                or run.form
+                or run.history.is_aborted
+                or (run.failed_call is None and self.tables is None)
+            ):
                 continue
             consequences = RecordedConsequences(run, self._recording.fault_free)
             calls = map(consequences.call_of, consequences.stays)
@@ -154,27 +175,7 @@ class Inference:
 
     def options(self) -> dict[str, Any]:
         """Return the options of the campaign."""
-        return {
-            "level": "basic",
-            "families": self.families or None,
-            "best_effort": list(self.best_effort) or None,
-            "exclude": self.exclude or None,
-            "delivery": dict.fromkeys(self.at_least_once, "at-least-once") or None,
-        }
-
-    def accepted_failures(self) -> Iterator[str]:
-        """Name the failures that cannot be problems, because the code seems to handle them on purpose."""
-        for operation, reason in self.best_effort.items():
-            yield f"{operation} counts as best-effort, because it is {reason}"
-        for operation, reason in self.at_least_once.items():
-            yield f"{operation} may be applied twice, because {reason}"
-        for (address, route), operation in self._operations.items():
-            write = self.services[address].writes.get(route)
-            if write is not None and write.is_usually_repeated:
-                yield f"{operation} may be applied twice, because the test repeats it without a fault"
-        for cell, reason in self.exclude.items():
-            if cell not in self.unrecorded:
-                yield f"{cell} is not injected, because it is {reason}"
+        return {"level": "basic", "families": self.families or None}
 
     def guesses_behind(self, problem: ProblemPart) -> Iterator[str]:
         """Yield what was not observed, and would make a problem a false alarm if it were wrong."""

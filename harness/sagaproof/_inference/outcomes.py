@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import json
 import re
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
@@ -10,13 +11,16 @@ from enum import Enum
 from http import HTTPStatus
 from typing import Any, Final, NamedTuple
 
+from sagaproof._drivers.existing_test import http_status
 from sagaproof._drivers.reported_outcome import is_result
-from sagaproof._inference.recording import OUTAGE, REJECTION, Recording, Run
+from sagaproof._inference.recording import OUTAGE, REJECTION, Recording
+from sagaproof._inference.snapshots import snapshot
 from sagaproof._inference.write_watcher import is_secret
 from sagaproof._model.claim import Claim
+from sagaproof._wire.normalize import is_mock
 from sagaproof._wire.suggestions import quoted
+from sagaproof._words import STATUS_FIELDS
 
-_STATUS_FIELDS: Final = ("status", "state", "outcome", "ok", "success", "succeeded", "result", "error")
 _STATUS_WORD: Final = re.compile(r"[A-Za-z][A-Za-z_ -]{0,23}")
 _CODES: Final = {
     "result.status_code": "status",
@@ -42,16 +46,54 @@ class ClaimGuess(NamedTuple):
         return function
 
 
-def looks_successful(run: Run, claim: ClaimGuess | None) -> bool:
-    """Whether the caller of the saga would take a run for a success."""
-    if claim is not None and claim.argument:
-        return bool(run.returned) and claim.expression in run.states
-    if not run.returned:
-        return False
-    code = _evaluate("result.status_code", run.returned[0])
-    if type(code) is int and code >= 400:
-        return False
-    return claim is None or _evaluate(claim.expression, run.returned[0]) is True
+def has_failed(returned: list[Any], claim: ClaimGuess | None) -> bool:
+    """Whether the caller gets an exception, an error status or a result that a claim takes for a failure."""
+    if not returned:
+        return True
+    if (http_status(returned[0]) or 0) >= 400:
+        return True
+    return claim is not None and not claim.argument and _evaluate(claim.expression, returned[0]) is not True
+
+
+def is_status(result: Any) -> bool:
+    """Whether a result says that all went well, as opposed to being data or nothing."""
+    if type(result) is dict and http_status(result) is None:
+        return any(is_status(result.get(name)) for name in STATUS_FIELDS)
+    if type(result) is str or isinstance(result, Enum):
+        return _literal(result) not in {"", "''"}
+    is_exit_code = (type(result) is int and result == 0) or isinstance(result, SystemExit)
+    return result is True or is_exit_code or http_status(result) is not None
+
+
+def snapshot_of_result(result: Any) -> dict[str, str]:
+    """Return what the caller can read in a result. Of a response, that is what its client gets."""
+    status = None if is_mock(result) or isinstance(result, dict) else http_status(result)
+    if status is None:
+        return snapshot({"result": result})
+    # A streamed body can be read only once, and that is up to the test.
+    body = _evaluate("vars(result).get('_content') or vars(result).get('body') or result.content", result)
+    body = body or _evaluate("result.data if result.content_length else None", result)
+    view = {"status": status, "location": _evaluate("result.headers['location']", result)}
+    if type(body) is bytes:
+        try:
+            view["body"] = json.loads(body)
+        except (ValueError, RecursionError):  # a page may have a new token each time, but of the same length
+            view |= {"body": body, "length": len(body)}
+    return snapshot({"result": view})
+
+
+def states_of(arguments: Mapping[str, object]) -> frozenset[str]:
+    """Return an expression for the `status` or `state` of each argument that has one."""
+    states = set()
+    for name, argument in arguments.items():
+        for attribute in ("status", "state"):
+            # Reading a property could run a query or make a request.
+            value: Any = inspect.getattr_static(argument, attribute, None)
+            if issubclass(type(value), str):
+                states.add(f"{name}.{attribute} == {quoted(str.__str__(value))}")
+            elif issubclass(type(value), Enum):
+                states.add(f"{name}.{attribute}.name == {quoted(value.name)}")
+    return frozenset(states)
 
 
 def describe_result(result: Any, usual: list[Any]) -> str:
@@ -83,7 +125,7 @@ def _short_fields(result: Any) -> dict[str, str]:
     elif isinstance(result, list):
         return {"length": str(len(result))}
     elif not isinstance(result, dict):
-        result = {name: inspect.getattr_static(result, name, None) for name in _STATUS_FIELDS}
+        result = {name: inspect.getattr_static(result, name, None) for name in STATUS_FIELDS}
     return {str(name): _literal(value) or f"<{type(value).__name__}>" for name, value in result.items()}
 
 
@@ -152,11 +194,11 @@ def _tests(name: str, success: Any) -> Iterator[str]:
     """Yield expressions that may hold for a successful result only, the most readable first."""
     parts = [(name, success)]
     if isinstance(success, Mapping):
-        parts += [(f"{name}.get({quoted(key)})", success.get(key)) for key in _STATUS_FIELDS]
+        parts += [(f"{name}.get({quoted(key)})", success.get(key)) for key in STATUS_FIELDS]
     elif isinstance(success, tuple) and not hasattr(success, "_fields"):
         parts += [(f"{name}[{index}]", value) for index, value in enumerate(success[:2])]
     else:
-        parts += [(f"{name}.{key}", _evaluate(f"result.{key}", success)) for key in _STATUS_FIELDS]
+        parts += [(f"{name}.{key}", _evaluate(f"result.{key}", success)) for key in STATUS_FIELDS]
         if type(code := _evaluate("result.status_code", success)) is int:  # a view that is called directly
             yield f"getattr({name}, 'status_code', None) == {code}"
     for guard in ("", f"bool({name}) and "):
@@ -167,6 +209,7 @@ def _tests(name: str, success: Any) -> Iterator[str]:
                 yield f"{guard}{text} is {value}"
             elif isinstance(value, str) and _STATUS_WORD.fullmatch(value) and not is_secret(value):
                 yield f"{guard}{text} == {quoted(value)}"
+    yield from (f"{text} == 0" for text, value in parts if type(value) is int and value == 0)  # an exit code
     yield f"{name} is not None"
     yield f"bool({name})"
     if isinstance(success, Mapping):  # the body of an error response may be passed on in place of a result

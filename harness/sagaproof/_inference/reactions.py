@@ -1,160 +1,222 @@
-"""Notice whether the application does anything about a failure that it does not pass on to its caller.
-
-Code that logs a warning, prints a message or marks a record as failed has handled the failure on purpose,
-although its result may be the same as ever. Code that only ignores it has not.
-"""
+"""Trace what the application does after a failure, apart from its calls: lines, exceptions and output."""
 
 from __future__ import annotations
 
-import gc
-import inspect
-import linecache
-import logging
+import builtins
+import dis
 import re
 import sys
+import traceback
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from enum import Enum
-from types import CodeType, FrameType
-from typing import Any, Final, TypeAlias
+from dataclasses import dataclass, field
+from types import CodeType, FrameType, TracebackType
+from typing import Any, Final, NamedTuple, TypeAlias
 
+from sagaproof._inference.snapshots import text_of
+from sagaproof._intercept.function_calls import calling_frame
+from sagaproof._intercept.mocks.source_calls import call_at
+from sagaproof._intercept.mocks.transports import is_transport
 from sagaproof._model.fault import ERROR_PAGE, Fault
-from sagaproof._sandbox.call_sites import is_in_foreign_module
+from sagaproof._sandbox.call_sites import is_in_foreign_module, is_of_user
 from sagaproof._sandbox.patching import Patches
-from sagaproof._wire.suggestions import quoted
+from sagaproof._wire.normalize import is_mock
 
 Place: TypeAlias = tuple[str, int]
 
-_CALL_OR_STORE: Final = re.compile(r"\w\(|(\.\w+|\])\s*=[^=]|\+=")
-_CONTROL_FLOW: Final = re.compile(r"\s*(if|elif|while|for|except|raise)\b|.*\bsleep\(")
 _ENDS_OF_ITERATION: Final = (StopIteration, StopAsyncIteration, GeneratorExit)
-_DEPTH_MAX: Final = 4
+_BUGS: Final = frozenset({AttributeError, IndexError, KeyError, NameError, TypeError, UnboundLocalError})
+_RAISE: Final = dis.opmap["RAISE_VARARGS"]
+_WRONG_CALL: Final = re.compile(r"(positional|keyword(-only)?|required|values for) argument")
+"""The words in which Python and `autospec` reject the arguments of a call."""
+
+_OUTPUT: Final = (
+    *("_pytest.capture", "click", "logging", "loguru", "rich", "structlog", "traceback", "typer"),
+    "sagaproof._sandbox.quiet_output",
+)
+"""The modules that log or print."""
+
+_SILENT: Final = ("asyncio", "contextlib", "django.db", "sagaproof", "sqlalchemy", "threading")
+"""The modules whose functions tell nobody anything, such as `sleep` and `rollback`."""
+
+_STATEMENTS_MAX: Final = 500
 
 
-def _shows_failure(value: object, fault: Fault, depth: int = _DEPTH_MAX) -> bool:
-    """Whether a value holds the status or the message of an injected response. It runs no user code."""
-    kind = type(value)
-    if issubclass(kind, int | str | bytes):
-        text = value.decode(errors="replace") if type(value) is bytes else value
-        message = f"<title>{fault.status} " if fault.family == ERROR_PAGE else fault.meaning
-        return (kind is int and value == fault.status) or (type(text) is str and message in text)
-    if not depth or callable(value) or inspect.ismodule(value):
-        return False
-    return any(_shows_failure(part, fault, depth - 1) for part in gc.get_referents(value))
+def shows_failure(text: str, fault: Fault) -> bool:
+    """Whether a text has the body of an injected response."""
+    return (f"<title>{fault.status} " if fault.family == ERROR_PAGE else fault.meaning) in text
 
 
-def states_of(arguments: Mapping[str, object]) -> frozenset[str]:
-    """Return an expression for the `status` or `state` of each argument that has one."""
-    states = set()
-    for name, argument in arguments.items():
-        for attribute in ("status", "state"):
-            # Reading a property could run a query or make a request.
-            value: Any = inspect.getattr_static(argument, attribute, None)
-            if issubclass(type(value), str):
-                states.add(f"{name}.{attribute} == {quoted(str.__str__(value))}")
-            elif issubclass(type(value), Enum):
-                states.add(f"{name}.{attribute}.name == {quoted(value.name)}")
-    return frozenset(states)
+class Statement(NamedTuple):
+    """A call by which the application may tell someone something. `receiver` is empty for output."""
+
+    place: Place
+    receiver: str
+    text: str
+
+
+class Bug(NamedTuple):
+    """An exception that no `raise` of the application has asked for.
+
+    It `is_chained` if another was being handled, and `is_certain` if no value could have prevented it.
+    """
+
+    error: str
+    text: str
+    place: Place
+    is_chained: bool
+    is_certain: bool
+
+
+@dataclass
+class Trace:
+    """One attempt at an action.
+
+    `lines` counts the runs of each line, and `exceptions` those that have passed through it. `functions` has
+    the function of each line. The statements from `since` on follow the last failure. `parser` is a mock that
+    was given the failed response. The code `may_catch` if an exception has met a `try` or a `with`.
+    """
+
+    lines: Counter[Place] = field(default_factory=Counter)
+    exceptions: Counter[Place] = field(default_factory=Counter)
+    functions: dict[Place, CodeType] = field(default_factory=dict)
+    statements: list[Statement] = field(default_factory=list)
+    since: int = 0
+    bugs: list[Bug] = field(default_factory=list)
+    parser: str = ""
+    may_catch: bool = False
 
 
 class Reactions:
-    """Traces the lines of the application in each run. `usual` are those of the fault-free run.
-
-    `passed_to` names what was given a failed response in the latest run. It `may_catch` if an exception has
-    passed through a function with a `try` or a `with`.
-    """
+    """Makes the `trace` of each run. `fault` is its latest failure."""
 
     def __init__(self, is_application: Callable[[FrameType], bool]) -> None:
-        self.usual: frozenset[Place] = frozenset()
-        self.seen: set[Place] = set()
-        self.passed_to = ""
-        self.may_catch = False
+        self.trace = Trace()
+        self.fault: Fault | None = None
         self._is_application = is_application
-        self._fault: Fault | None = None
-        self._recent: set[Place] = set()
-        self._kept: set[Place] = set()
         self._verdicts: dict[CodeType, bool] = {}
         self._is_watching = False
-
-    @property
-    def found(self) -> frozenset[Place]:
-        """The unusual lines since the last failure that call a function or store a value."""
-        unusual = (self._kept | self._recent).difference(self.usual)
-        lines = {place: linecache.getline(*place) for place in unusual}
-        return frozenset(
-            place
-            for place, line in lines.items()
-            if _CALL_OR_STORE.search(line) and not _CONTROL_FLOW.match(line)
-        )
-
-    @property
-    def has_failed_response(self) -> bool:
-        """Whether the last failure of this run was a response with an error status."""
-        return self._fault is not None and self._fault.status is not None
-
-    def note_passed(self, value: object, receiver: str) -> None:
-        """Note who gets a value, if it holds the failed response."""
-        if self._fault and self.has_failed_response and _shows_failure(value, self._fault):
-            self.passed_to = self.passed_to or receiver
+        self._last_error: BaseException | None = None
+        self._tracer = self._trace_line
+        """The frames of the application have this very object as their trace function."""
 
     def begin_failure(self, fault: Fault) -> None:
-        """Start over at a new failure. What led to a retry, or to raising an error, did not handle it."""
-        self._fault, self._recent, self._kept = fault, set(), set()
+        """Start over at a new failure. What was said before a retry does not report its failure."""
+        self.fault, self.trace.since = fault, len(self.trace.statements)
 
-    def keep(self) -> None:
-        """Note that the code has moved on from the failure, so that later exceptions are not about it."""
-        self._kept |= self._recent
+    def note_mock(self, name: str, arguments: Mapping[str, object], *, is_output: bool) -> None:
+        """Note the call of a mock that may stand for a logger, a parser or a message to the user."""
+        caller = calling_frame()
+        if not self._is_watching or self.fault is None or caller is None:
+            return
+        positional = arguments.get("args")
+        if type(positional) is tuple:  # each of them is searched like a named one
+            arguments = {**arguments, **{str(index): one for index, one in enumerate(positional)}}
+        self._note(caller, "" if is_output else f"the mock of {name}", arguments)
+        text = text_of(arguments)
+        if not is_output and (shows_failure(text, self.fault) or str(self.fault.status) in text.split("\n")):
+            self.trace.parser = self.trace.parser or f"the mock of {name}"
 
     @contextmanager
     def watching(self) -> Iterator[None]:
-        """Trace the calling thread, and watch the log."""
-        self.seen, self.passed_to, self.may_catch = set(), "", False
-        self._fault, self._recent, self._kept = None, set(), set()
+        """Trace the calling thread."""
+        self.trace, self.fault = Trace(), None
         previous, patches = sys.gettrace(), Patches()
-        patches.wrap(logging.Logger, "handle", self._handle)
+        if not is_mock(print):
+            patches.wrap(builtins, "print", self._print)
         self._is_watching = True
         sys.settrace(self._trace_call)
         try:
             yield
         finally:
-            self._is_watching = False
+            self.stop()
             sys.settrace(previous)
             patches.restore()
 
     def stop(self) -> None:
         """Ignore the rest of the run."""
-        self._is_watching = False
+        self._is_watching, self._last_error = False, None
 
     def adopt_thread(self) -> None:
         """Trace the calling thread too, in which a web framework runs the handler."""
         if self._is_watching:
             sys.settrace(self._trace_call)
 
+    def _print(self, original: Callable[..., None], /, *values: object, **options: Any) -> None:
+        if self._is_watching and (caller := calling_frame()) is not None:
+            self._note(caller, "", {"values": values})
+        original(*values, **options)
+
+    def _note(self, caller: FrameType, receiver: str, values: Mapping[str, object]) -> None:
+        if len(self.trace.statements) - self.trace.since < _STATEMENTS_MAX:
+            place = (caller.f_code.co_filename, caller.f_lineno)
+            self.trace.statements.append(Statement(place, receiver, text_of(values)))
+
     def _trace_call(self, frame: FrameType, _event: str, _argument: Any) -> Any:
         if not self._is_watching:
             sys.settrace(None)  # an adopted thread outlives the run
             return None
-        if is_in_foreign_module(frame):
-            return None
-        code = frame.f_code
-        if code not in self._verdicts:
-            self._verdicts[code] = self._is_application(frame)
-        return self._trace_line if self._verdicts[code] else None
+        if not is_in_foreign_module(frame):
+            code = frame.f_code
+            if code not in self._verdicts:
+                self._verdicts[code] = self._is_application(frame)
+            if self._verdicts[code]:
+                return self._tracer
+        caller = frame.f_back
+        if caller is not None and caller.f_trace is self._tracer:
+            self._note_library_call(frame, caller)
+        return None
+
+    def _note_library_call(self, frame: FrameType, caller: FrameType) -> None:
+        """A call whose result is not used is made for its effect, as `capture_exception(error)` is."""
+        module = str(frame.f_globals.get("__name__"))
+        is_output = module.startswith(_OUTPUT)
+        if not is_output and (self.fault is None or module.startswith(_SILENT) or is_transport(module)):
+            return
+        call = call_at(caller.f_code.co_filename, caller.f_code, caller.f_lasti)
+        name = frame.f_code.co_name
+        if not call.is_discarded or not (call.steps or is_output):
+            return
+        values = {key: value for key, value in frame.f_locals.items() if key != "self"}
+        # A debug record shows that a failure is expected, but production does not keep its ids.
+        self._note(caller, "" if is_output else f"{module}.{name}", {} if name == "debug" else values)
 
     def _trace_line(self, frame: FrameType, event: str, argument: Any) -> Any:
         if not self._is_watching:
             return None
+        trace, code = self.trace, frame.f_code
+        place = (code.co_filename, frame.f_lineno)
         if event == "line":
-            place = (frame.f_code.co_filename, frame.f_lineno)
-            self.seen.add(place)
-            self._recent.add(place)
+            trace.lines[place] += 1
+            trace.functions[place] = code
         elif event == "exception" and not issubclass(argument[0], _ENDS_OF_ITERATION):
-            # What was done before an exception was raised only prepared it.
-            self._recent = set()
-            self.may_catch |= bool(frame.f_code.co_exceptiontable)
-        return self._trace_line
+            _, error, entry = argument
+            trace.exceptions[place] += 1
+            trace.may_catch |= bool(code.co_exceptiontable)
+            if self.fault is not None and error is not self._last_error and _is_bug(error, entry):
+                trace.bugs.append(_bug(error, place))
+            self._last_error = error
+        return self._tracer
 
-    def _handle(self, original: Callable[..., Any], logger: logging.Logger, record: logging.LogRecord) -> Any:
-        if self._is_watching and (record.levelno or 0) >= logging.WARNING:
-            self.keep()
-        return original(logger, record)
+
+def _is_bug(error: BaseException, entry: TracebackType | None) -> bool:
+    """Whether an exception is a programming error for which neither a mock nor a fake is to blame."""
+    if type(error) not in _BUGS or entry is None or entry.tb_frame.f_code.co_code[entry.tb_lasti] == _RAISE:
+        return False
+    if any(is_of_user(frame) for frame, _ in traceback.walk_tb(entry.tb_next)):
+        return False
+    text = str(error)
+    is_mocked = re.search(r"Mock|SimpleNamespace|<lambda>|<locals>|catching classes|isinstance\(", text)
+    # What a library raises inside may be due to the test's settings or data.
+    return not is_mocked and (entry.tb_next is None or type(error) is TypeError)
+
+
+def _bug(error: BaseException, place: Place) -> Bug:
+    owner = getattr(error, "obj", None)
+    is_certain = (
+        isinstance(error, NameError)
+        or (isinstance(error, TypeError) and _WRONG_CALL.search(str(error)) is not None)
+        or type(owner) is type(sys)
+    )
+    return Bug(type(error).__name__, str(error), place, error.__context__ is not None, is_certain)

@@ -5,12 +5,11 @@ A row depends only on its own run and the fault-free one, so that its replay sho
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Final
 
 from sagaproof._inference.outcomes import describe_result
-from sagaproof._inference.recording import Call, Recording, Run
-from sagaproof._inference.services import has_key
+from sagaproof._inference.recording import Call, Run
+from sagaproof._inference.request_kinds import key_of
 from sagaproof._inference.undos import new_ids, reverses
 from sagaproof._inference.write_watcher import is_guessed_write
 from sagaproof._model import history as model
@@ -26,13 +25,6 @@ from sagaproof._wire.normalize import plain
 
 SECOND_ATTEMPT: Final = Injection(REQUEST_END, REDELIVERED)
 """The part of a plan that makes its replay that of a row."""
-
-
-def rows_of(recording: Recording) -> Iterator[Row]:
-    """Yield the row of each run that has one."""
-    for run in recording.faulted:
-        if not run.history.is_aborted and (row := RecordedConsequences(run, recording.fault_free).row()):
-            yield row
 
 
 def shortest_plan(history: History) -> Plan:
@@ -62,20 +54,23 @@ class RecordedConsequences(Consequences):
     def is_usual(self, effect: Effect) -> bool:
         """Tell a step from a write of the error path with the same operation, such as a failed status."""
         call = self.call_of(effect)
-        if call is None:
-            return super().is_usual(effect)
+        return super().is_usual(effect) if call is None else self.is_usual_request(call)
+
+    def is_usual_request(self, call: Call) -> bool:
+        """Whether the fault-free run makes a request from the same lines, or with the same arguments."""
+        assert call.event is not None
         alike = (one for one in self._fault_free.calls if one.endpoint == call.endpoint)
         return any(
-            one.callers == call.callers or (one.event and one.event.args == effect.args) for one in alike
+            one.callers == call.callers or (one.event and one.event.args == call.event.args) for one in alike
         )
 
     def is_creation(self, effect: Effect) -> bool:
         """Whether a write without a key has returned the id of a new object."""
         call = self.call_of(effect)
-        if call is None or call.is_update or has_key(call):
+        if call is None or call.is_update or key_of(call) is not None:
             return False
         ids = new_ids(call)
-        if self._keeps_state(call):  # a service may return the object of the first attempt
+        if self.keeps_state(call):  # a service may return the object of the first attempt
             ids = ids.difference(*map(new_ids, self._run.calls))
         return bool(ids)
 
@@ -125,9 +120,9 @@ class RecordedConsequences(Consequences):
             return False
         return self.result_of(self.first.ending) == describe_result(usual[0], usual)
 
-    def row(self) -> Row | None:
+    def row(self, *, is_required: bool = False) -> Row | None:
         """Return the row, with the plan that replays it."""
-        row = super().row()
+        row = super().row(is_required=is_required)
         if row is None:
             return None
         if (failed := self._run.failed_call) is not None and failed.callers[2:]:
@@ -144,16 +139,23 @@ class RecordedConsequences(Consequences):
         """Describe the second attempt, as far as the test's mocks allow."""
         assert self._run.again is not None
         calls = self._run.again.calls
-        canned = [call for call in calls if not call.request.target.is_mail and not self._keeps_state(call)]
+        canned = [call for call in calls if not call.request.target.is_mail and not self.keeps_state(call)]
         # If no row tells it that there is nothing to do, a mock may have, such as a used-up generator.
         is_unexplained = (
-            not calls and not self.first.commits and not all(map(self._keeps_state, self._run.calls))
+            not calls and not self.first.commits and not all(map(self.keeps_state, self._run.calls))
         )
         second = super().second_attempt()._replace(is_canned=bool(canned) or is_unexplained)
         goes_wrong = second.skips or self.last_ending.how != "returned"
         if goes_wrong and not self._has_usual_responses(canned):
             return SecondAttempt("unknown, because the test's mocks do not repeat their responses")
         return second
+
+    def can_judge_second_attempt(self) -> bool:
+        """Whether the second attempt has ended, and no mock has led it another way than the first."""
+        assert self._run.again is not None
+        calls = self._run.again.calls
+        canned = [call for call in calls if not call.request.target.is_mail and not self.keeps_state(call)]
+        return self.last_ending.how != "hung" and self._has_usual_responses(canned)
 
     def _has_usual_responses(self, calls: list[Call]) -> bool:
         """Whether mocks respond as in the first attempt, and have neither run out nor gone on in a list."""
@@ -164,7 +166,8 @@ class RecordedConsequences(Consequences):
                 return False
         return True
 
-    def _keeps_state(self, call: Call) -> bool:
+    def keeps_state(self, call: Call) -> bool:
+        """Whether the backend of a call remembers earlier ones."""
         return call.keeps_state or call.address in self._stateful
 
     @cached

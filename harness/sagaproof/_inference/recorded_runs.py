@@ -2,17 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
-from sagaproof._drivers.existing_test import HostedSaga, described, failure_of, not_repeatable
+import pytest
+
+from sagaproof._drivers.existing_test import (
+    HostedSaga,
+    TestRuns,
+    described,
+    failure_of,
+    keyword_only_parameters,
+    not_repeatable,
+)
+from sagaproof._drivers.reported_outcome import read_claim
 from sagaproof._drivers.saga_call import EntryPoint
 from sagaproof._inference.actions import Action
-from sagaproof._inference.reactions import Reactions, states_of
-from sagaproof._inference.recording import REJECTION, Repetition, Run
+from sagaproof._inference.outcomes import snapshot_of_result, states_of
+from sagaproof._inference.reactions import Reactions, Trace
+from sagaproof._inference.recording import REJECTION, Form, Repetition, Run
 from sagaproof._inference.repeated_test import RepeatedTest
+from sagaproof._inference.snapshots import Snapshot, snapshot
 from sagaproof._inference.undeclared import UndeclaredServices
 from sagaproof._inference.write_watcher import WriteWatcher
 from sagaproof._intercept.databases.declaration import database
@@ -22,9 +34,11 @@ from sagaproof._intercept.function_calls import chosen_forms
 from sagaproof._intercept.mocks.sequences import rewindable_responses
 from sagaproof._intercept.network_guard import LeakGuard
 from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._model.claim import Claim
 from sagaproof._model.event import Called
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
+from sagaproof._model.notice import Notice
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Phase, Point
@@ -32,20 +46,48 @@ from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner
 from sagaproof._sandbox.asyncio_compat import require_asyncio_loop, running_loop
 from sagaproof._search.consequences import first_attempt
+from sagaproof._wire.declarations import ObservedService
 from sagaproof.errors import SagaproofError
 
 ATTEMPTS: Final = 25
 """A fault ends after this many attempts, so that code which retries forever still returns."""
 
 
+class Recorded(NamedTuple):
+    """What to record: the call of `entry` with this `number`, in the `runs` of a test's `body`.
+
+    An explored test also has `services`, whose names and errors apply, and may have a `claim`.
+    """
+
+    item: pytest.Function
+    body: Callable[..., Any]
+    runs: TestRuns
+    entry: Any
+    number: int
+    name: str
+    may_commit: bool
+    services: Sequence[ObservedService] = ()
+    claim: Callable[..., object] | None = None
+
+    @classmethod
+    def of(cls, test: RepeatedTest, action: Action) -> Recorded:
+        """Describe an action of an ordinary test."""
+        return cls(test.item, test.body, test, action.entry, action.number, action.name, action.may_commit)
+
+
 class RecordedRuns:
     """The runner of a saga without declarations, and the observer of its runs."""
 
-    def __init__(self, test: RepeatedTest, action: Action) -> None:
-        self._watcher = WriteWatcher(test.item)
+    def __init__(self, recorded: Recorded) -> None:
+        self._subject = recorded
+        self._watcher = WriteWatcher(recorded.item)
         self._reactions = Reactions(self._watcher.is_application)
-        self.host = _Host(test, action, self._keep_result, self._reactions)
+        self.host = _Host(recorded, self._keep_result, self._reactions)
         self.errors: list[str] = []
+        self.endings: list[Snapshot] = []
+        """The `ending` of each fault-free run."""
+        self._usual = Trace()
+        self._start: Snapshot = {}
         self._was_repeated = False
         self._rewind: Callable[[], None] = lambda: None
         self._first: Callable[..., Run] | None = None
@@ -74,11 +116,17 @@ class RecordedRuns:
 
     def _dispatcher(self, *arguments: Any) -> Dispatcher:
         self._services = UndeclaredServices(self._watcher, self._reactions, self._around_saga, *arguments)
+        self._services.declared = {service.target: service for service in self._subject.services}
         return self._services
 
     def run(self, plan: Plan) -> Run:
         """Make a run."""
-        return self._recorded(self._runner.run(OPAQUE, plan))
+        with nullcontext() if plan else self._runner.watching_bypasses():
+            return self._recorded(self._runner.run(OPAQUE, plan))
+
+    def notices(self) -> list[Notice]:
+        """Return what the user should know about the runs so far."""
+        return self._runner.notices()
 
     def repeat_actions(self, *, is_on: bool) -> None:
         """Say whether each further run calls the action a second time, without faults."""
@@ -93,9 +141,12 @@ class RecordedRuns:
         self._rewind()
         return self.host.driver.body(world)
 
-    def attempt(self, injection: Injection, *, fails_the_rest: bool = False) -> Iterator[Run]:
-        """Yield the run with a fault, unless it ends in an error. The exploration then meets that too."""
+    def attempt(
+        self, injection: Injection, form: Form | None = None, *, fails_the_rest: bool = False
+    ) -> Iterator[Run]:
+        """Yield the run with a fault, unless it ends in an error."""
         plan, history = Plan.of(injection), None
+        self._services.form = form
         try:
             if fails_the_rest:
                 history = self._runner.run_live(_RejectsAfterFault(self._world), plan)
@@ -108,7 +159,7 @@ class RecordedRuns:
             # The second attempt may be to blame, and must not cost the first its result.
             self.repeat_actions(is_on=False)
             self._was_repeated = False
-            yield from self.attempt(injection, fails_the_rest=fails_the_rest)
+            yield from self.attempt(injection, form, fails_the_rest=fails_the_rest)
         elif history is not None:
             if self._was_repeated and history.ending.how == "hung":
                 self.repeat_actions(is_on=False)  # each of them could take the whole time limit
@@ -116,16 +167,17 @@ class RecordedRuns:
 
     def _recorded(self, history: History) -> Run:
         assert self._first is not None
+        trace = self._reactions.trace
         if not history.plan:
-            self._reactions.usual = frozenset(self._reactions.seen)
+            self._usual = trace
         first = first_attempt(history)
         calls, again = self._services.calls_of(first), None
         if first is not history:
             again = Repetition(history, self._services.calls_of(history)[len(calls) :], self._results)
         attempts = list(first.of(Called))
         is_last = not any(called.fault for called in attempts[:-1])
-        is_raised = first.ending.how == "raised" and self._reactions.seen <= self._reactions.usual
-        meets_handler = self._reactions.may_catch or not (is_last and is_raised)
+        is_raised = first.ending.how == "raised" and trace.lines.keys() <= self._usual.lines.keys()
+        meets_handler = trace.may_catch or not (is_last and is_raised)
         return self._first(first, calls, meets_handler=meets_handler, again=again)
 
     @contextmanager
@@ -133,40 +185,59 @@ class RecordedRuns:
         if (loop := running_loop()) is not None:
             require_asyncio_loop(loop)
         self._results, self._earlier_states = [], states_of(self.host.entry.arguments)
-        self._was_repeated = False
+        self._start, self._was_repeated = self._arguments(), False
         with rewindable_responses() as self._rewind, self._reactions.watching():
             yield
         if not self._was_repeated:
             self._end_first_attempt()
 
     def _end_first_attempt(self) -> None:
-        reactions = self._reactions
-        reactions.stop()
-        reactions.note_passed(self._results, "the caller")
+        self._reactions.stop()
+        ending = self._arguments()
+        for result in self._results:
+            ending |= snapshot_of_result(result)
+        if not self._world.gate.plan:
+            self.endings.append(ending)
         self._first = partial(
             Run,
             returned=self._results,
-            reaction=reactions.found,
-            passed_to=reactions.passed_to,
+            trace=self._reactions.trace,
+            ending=ending,
+            stored=tuple(text for path, text in ending.items() if text != self._start.get(path)),
+            denies_success=self._denies_success(),
+            passed_by=tuple(self._services.passed_by),
+            form=self._services.form,
             states=states_of(self.host.entry.arguments),
             earlier_states=self._earlier_states,
             mocked_as=tuple(sorted(chosen_forms())),
         )
+
+    def _arguments(self) -> dict[str, str]:
+        return snapshot({f"argument {name}": value for name, value in self.host.entry.arguments.items()})
+
+    def _denies_success(self) -> bool:
+        """Whether the test's own `claim=` reads a failure. The campaign reports a claim that raises."""
+        claim, arguments = self._subject.claim, self.host.entry.arguments
+        if claim is None or not self._results:
+            return False
+        with suppress(Exception):
+            named = {name: arguments[name] for name in keyword_only_parameters(claim)}
+            said = claim(**named) if named else claim(self._results[0])
+            return read_claim(None, lambda _: said) is not Claim.COMPLETED
+        return False
 
     def _keep_result(self, result: object) -> bool:
         """Stand in for `claim=`, which is guessed from these results afterwards."""
         self._results.append(result)
         return True
 
-    def on_call(self, _plan: Plan, _phase: Phase, operation: Operation) -> None:
+    def on_call(self, _plan: Plan, _phase: Phase, _operation: Operation) -> None:
         """Note a call that has just been logged."""
         called = self._world.state.log[-1]
         assert isinstance(called, Called)
         if called.fault is not None:
             self._reactions.begin_failure(FAULTS[called.fault])
             self._earlier_states = states_of(self.host.entry.arguments)
-        elif not operation.is_commit:
-            self._reactions.keep()
 
     def begin_in_fork(self) -> None:
         """Do nothing, since a recording has no real crashes."""
@@ -181,11 +252,9 @@ class RecordedRuns:
 class _Host(HostedSaga):
     """The test around a saga that is recorded."""
 
-    def __init__(
-        self, test: RepeatedTest, action: Action, claim: Callable[[Any], object], reactions: Reactions
-    ) -> None:
-        super().__init__(test.body, test, action.entry, claim, None)
-        self.choose_call(action.number)
+    def __init__(self, recorded: Recorded, claim: Callable[[Any], object], reactions: Reactions) -> None:
+        super().__init__(recorded.body, recorded.runs, recorded.entry, claim, None)
+        self.choose_call(recorded.number)
         self._reactions = reactions
 
     @property

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
+from http import HTTPStatus
 from typing import Final, TypeVar
 
-from sagaproof._inference.actions import Action
-from sagaproof._inference.recorded_runs import ATTEMPTS, RecordedRuns
+from sagaproof._checks.rules.scope import COMPARED_FAULTS
+from sagaproof._checks.rules.trial import Kind
+from sagaproof._inference.recorded_rows import shortest_plan
+from sagaproof._inference.recorded_runs import ATTEMPTS, Recorded, RecordedRuns
 from sagaproof._inference.recording import (
     APPLIED_ERROR,
     ERROR_PAGE,
@@ -15,19 +19,27 @@ from sagaproof._inference.recording import (
     REFUSED,
     REJECTION,
     Call,
+    Form,
     Recording,
     Run,
 )
-from sagaproof._inference.repeated_test import RepeatedTest
-from sagaproof._inference.write_watcher import SeenWrite
+from sagaproof._inference.request_kinds import kind_of
+from sagaproof._inference.write_watcher import SeenWrite, is_plain_read
+from sagaproof._model.event import Called, Responded
+from sagaproof._model.history import History
+from sagaproof._model.notice import Notice
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._sandbox import real_time
+from sagaproof._words import meaning_of_error
 from sagaproof.errors import SagaproofError, UsageError
 
 T = TypeVar("T")
 
 _VARIANTS: Final = {OUTAGE: ERROR_PAGE, LOST: REFUSED, "timeout": REFUSED}
 """For a fault, the one that only a handler of it can tell apart."""
+
+_STATUSES: Final = (401, 403, 404, 409, 429, 500, 502, 504)
+_FORMS_MAX: Final = 3
 
 
 class OutOfTime(UsageError):
@@ -47,20 +59,38 @@ class Recorder:
 
     def __init__(
         self,
-        test: RepeatedTest,
-        action: Action,
+        recorded: Recorded,
         deadline: float = float("inf"),
         *,
         happy_path_only: bool = False,
     ) -> None:
-        self._test = test
-        self._action = action
+        self._recorded = recorded
         self._deadline = deadline
         self._happy_path_only = happy_path_only
 
-    def record(self) -> Recording:
-        """Fail each call of the action in turn, in each way."""
-        return self._record(self._record_faults)
+    def record(
+        self, examples: Callable[[Recording], list[Run]] | None = None, also: Plan = EMPTY
+    ) -> Recording:
+        """Fail each call of the action in turn, in each way, and `also` as a plan with one fault says.
+
+        The runs that `examples` selects are repeated, and left out if they go another way then.
+        """
+
+        def inject(recording: Recording, runs: RecordedRuns) -> None:
+            self._record_faults(recording, runs)
+            known = {shortest_plan(run.history) for run in recording.faulted}
+            points = {called.point for called in recording.fault_free.history.of(Called)}
+            if (
+                len(also) == 1
+                and also not in known
+                and also[0].point in points
+                and also[0].fault in COMPARED_FAULTS
+            ):
+                recording.faulted.extend(runs.attempt(also[0]))
+            if examples is not None:
+                _confirm(examples, recording, runs)
+
+        return self._record(inject)
 
     def reject(self, writes: Sequence[SeenWrite]) -> Recording:
         """Give each of these writes one fault."""
@@ -79,7 +109,7 @@ class Recorder:
         return self._record(lambda recording, runs: recording.faulted.append(runs.run(plan)))
 
     def _record(self, inject: Callable[[Recording, RecordedRuns], None]) -> Recording:
-        if not self._action.may_commit:
+        if not self._recorded.may_commit:
             return self._record_with(inject, with_database=False)
         try:
             return self._record_with(inject, with_database=True)
@@ -93,8 +123,8 @@ class Recorder:
     ) -> Recording:
         if real_time.monotonic() > self._deadline:
             raise OutOfTime("its time ran out", advice="Raise --saga-seconds, or choose a faster test.")
-        name, advice = self._action.name, "Choose another test."
-        runs = RecordedRuns(self._test, self._action)
+        name, advice = self._recorded.name, "Choose another test."
+        runs = RecordedRuns(self._recorded)
         with runs.started(with_database=with_database):
             fault_free = runs.run(EMPTY)
             if fault_free.history.ending.how == "hung":
@@ -103,28 +133,36 @@ class Recorder:
                 )
             calls = fault_free.calls
             writes = [call for call in calls if call.is_write]
-            if not writes and any(call.repeats(self._action.writes[0]) for call in calls):
+            if not writes and any(not is_plain_read(call.request.target) for call in calls):
                 raise OnlyReads(f"{name} only reads", advice=advice)
             if not writes:
                 raise UsageError(f"{name} makes no writes when the test is run again", advice=advice)
-            recording = Recording(self._action, runs.host.entry, fault_free, [], [], runs.errors)
+            recording = Recording(name, runs.host.entry, fault_free, [], [], runs.errors, runs.endings, [])
             if self._happy_path_only and (failures := recording.failures_of_test()):
                 raise TestsFailure(f"it tests a failure: {failures[0]}", advice=advice)
             # If its first write is its last call, it has no table.
             runs.repeat_actions(is_on=writes[0] is not calls[-1] or bool(fault_free.commits))
             inject(recording, runs)
+            recording.notices.extend(runs.notices())
             return recording
 
     def _record_faults(self, recording: Recording, runs: RecordedRuns) -> None:
-        """Add a run for each fault, until half of the time is left for the exploration."""
-        end = (real_time.monotonic() + self._deadline) / 2
+        """Add a run for each fault. If the code has a rollback, half of the time is left for its checks."""
+        half = (real_time.monotonic() + self._deadline) / 2
+        usual = {call.endpoint for call in recording.fault_free.calls}
 
         def has_time() -> bool:
+            calls = (call for run in recording.faulted for call in run.calls)
+            end = (
+                half
+                if any(call.endpoint not in usual and call.is_write for call in calls)
+                else self._deadline
+            )
             return not recording.faulted or real_time.monotonic() < end
 
-        def attempt(injection: Injection) -> None:
+        def attempt(injection: Injection, form: Form | None = None) -> None:
             if has_time():
-                recording.faulted.extend(runs.attempt(injection))
+                recording.faulted.extend(runs.attempt(injection, form))
             else:
                 recording.skipped.append(injection)
 
@@ -134,11 +172,89 @@ class Recorder:
             if has_time() and _may_compensate(run):
                 recording.faulted.extend(runs.attempt(run.history.plan[0], fails_the_rest=True))
         for run in list(recording.faulted):
-            call, variant = run.failed_call, _VARIANTS.get(run.fault)
-            if call is None or variant is None or not run.meets_handler:
+            for injection, form in _follow_ups(run, recording.fault_free):
+                attempt(injection, form)
+
+
+def _follow_ups(run: Run, fault_free: Run) -> Iterator[tuple[Injection, Form | None]]:
+    call = run.failed_call
+    if call is None or not run.fault or not run.meets_handler:
+        return
+    yield from ((injection, None) for injection in _variants_of(run, call))
+    for fault, form in _other_errors(run, call, fault_free):
+        yield Injection(call.point, fault, ATTEMPTS), form
+
+
+def _variants_of(run: Run, call: Call) -> Iterator[Injection]:
+    """Yield the faults that only a handler of this run's fault can tell from it."""
+    variant = _VARIANTS.get(run.fault)
+    if variant is not None and (variant != ERROR_PAGE or call.request.target.method):
+        yield Injection(call.point, variant, ATTEMPTS)
+    if run.fault == LOST and run.returned:
+        yield Injection(call.point, "timeout", ATTEMPTS)
+    retries = (one.event for one in run.calls if one.event and one.point.attempt > 1)
+    if call.is_write and run.fault != REJECTION and any(one.retried_by != "sdk" for one in retries):
+        yield Injection(call.point, run.fault)  # the retry succeeds
+
+
+def _other_errors(run: Run, call: Call, fault_free: Run) -> Iterator[tuple[str, Form | None]]:
+    """Yield the statuses and the exceptions that the code is written for, and a conflict for a creation."""
+    if run.fault != REJECTION:
+        return
+    constants = _constants_of(run, call, fault_free)
+    statuses = {status for status in _STATUSES if status in constants}
+    is_creation = any(
+        one.point == call.point and kind_of(one) is Kind.CREATION for one in fault_free.calls[:-1]
+    )
+    if is_creation:
+        statuses.add(409)
+    yield from ((str(status), None) for status in sorted(statuses))
+    codes = sorted(one for one in constants if isinstance(one, str) and meaning_of_error(one) == "conflict")
+    is_doubtful = any(response.doubt for response in run.history.of(Responded))
+    for kind in run.passed_by[:_FORMS_MAX]:
+        doubt = f"the call may never raise {kind.__name__}"
+        if is_doubtful:
+            is_any_failure = meaning_of_error(kind.__name__) in {"general", "outage", "status"}
+            yield REJECTION, Form(kind, doubt="" if is_any_failure else doubt)
+        if is_creation:
+            yield "409", Form(kind, min(codes, key=lambda code: " " in code, default=""), doubt)
+
+
+def _constants_of(run: Run, call: Call, fault_free: Run) -> set[object]:
+    """Return the literals of the functions that make a call or handle its failure."""
+    functions = {caller.code for caller in call.callers}
+    functions.update(run.trace.functions[place] for place in run.trace.lines - fault_free.trace.lines)
+    constants: set[object] = set()
+    for function in functions:
+        for constant in function.co_consts:
+            members = constant if isinstance(constant, tuple | frozenset) else [constant]
+            constants.update(member for member in members if isinstance(member, int | str))
+        constants.update(
+            HTTPStatus[name].value for name in function.co_names if name in HTTPStatus.__members__
+        )
+    return constants
+
+
+def _confirm(examples: Callable[[Recording], list[Run]], recording: Recording, runs: RecordedRuns) -> None:
+    """Repeat the runs that show problems. If one goes another way, the next one is tried in its place."""
+    confirmed: set[History] = set()
+    is_settled = False
+    while not is_settled:
+        is_settled = True
+        for run in examples(recording):
+            if run.history in confirmed:
                 continue
-            if variant != ERROR_PAGE or call.request.target.method:
-                attempt(Injection(call.point, variant, ATTEMPTS))
+            confirmed.add(run.history)
+            if [_course(again) for again in runs.attempt(run.history.plan[0], run.form)] != [_course(run)]:
+                recording.faulted[:] = [other for other in recording.faulted if other is not run]
+                plan = shortest_plan(run.history)
+                text = f"flaky: {plan} did not reproduce. Look for state that outlives a run"
+                recording.notices.append(Notice("unchecked", "flaky findings", text))
+                is_settled = False
+
+
+def _course(run: Run) -> object:
+    return Counter(call.endpoint for call in run.calls), run.raised
 
 
 def _faults_for(run: Run) -> Iterator[Injection]:

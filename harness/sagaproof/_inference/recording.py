@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 from sagaproof._drivers.saga_call import EntryPoint
-from sagaproof._inference.actions import Action
-from sagaproof._inference.reactions import Place
+from sagaproof._inference.reactions import Trace
+from sagaproof._inference.snapshots import Snapshot
 from sagaproof._inference.write_watcher import Caller, SeenWrite, looks_like_read
 from sagaproof._model.event import Called
 from sagaproof._model.history import History
+from sagaproof._model.notice import Notice
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Point
 from sagaproof._wire.messages import Request, Response
-from sagaproof._words import is_repeatable
+from sagaproof._words import is_notification, is_repeatable
 
 REJECTION: Final = "422"
 OUTAGE: Final = "503"
@@ -25,7 +27,6 @@ ERROR_PAGE: Final = "503-html"
 APPLIED_ERROR: Final = "500-applied"
 
 _MUTATION: Final = re.compile(r"(^|})\s*mutation\b", re.MULTILINE)
-_NOTIFICATION: Final = re.compile(r"mail|smtp|sms|notif|slack|twilio|telegram|discord|\bses\b", re.IGNORECASE)
 
 
 @dataclass
@@ -57,6 +58,11 @@ class Call:
         """The point at which a fault hits this call."""
         assert self.event is not None
         return self.event.point
+
+    @cached_property
+    def fields(self) -> dict[str, Any]:
+        """The arguments of its request."""
+        return self.request.fields()
 
     @property
     def endpoint(self) -> tuple[str, str]:
@@ -94,7 +100,7 @@ class Call:
     @property
     def is_notification(self) -> bool:
         """Whether the call probably sends a message to a person."""
-        return self.is_write and _NOTIFICATION.search(" ".join(self.endpoint)) is not None
+        return self.is_write and is_notification(" ".join(self.endpoint))
 
     @property
     def failure(self) -> str:
@@ -114,27 +120,42 @@ class Repetition(NamedTuple):
     returned: list[Any]
 
 
+class Form(NamedTuple):
+    """An exception that a mock raises in place of the assumed one, because a handler names it.
+
+    `code` is the vendor's name for the error. `doubt` says why the call may never raise it.
+    """
+
+    kind: type[Exception]
+    code: str = ""
+    doubt: str = ""
+
+
 class Run(NamedTuple):
     """The history of one run, its requests, and the return value of the saga unless it raised.
 
-    `reaction` has the lines of the application that ran after its last failure, and that do something about
-    it. `passed_to` names what was given the failed response instead: a mock, or the caller. `states` are
-    expressions such as `order.status == "paid"` that hold for the arguments of the saga when it ends.
-    `earlier_states` held at its last failure, or else at its start. It `meets_handler` unless its failure
-    went straight to the caller. `mocked_as` says how mocks of unknown clients were made to fail.
+    `ending` has the data of its result and its arguments, and `stored` the values of these that are new. It
+    `denies_success` if the test's `claim=` says so. `states` are expressions such as `order.status == "paid"`
+    that hold for the arguments at the end. `earlier_states` held at its last failure, or else at its start.
+    It `meets_handler` unless its failure went straight to the caller. `mocked_as` says how mocks of unknown
+    clients were made to fail, and `passed_by` has the classes that the handlers around such a call name.
     All of this describes the first attempt, and `again` the second.
     """
 
     history: History
     calls: list[Call]
     returned: list[Any]
-    reaction: frozenset[Place]
-    passed_to: str
+    trace: Trace
+    ending: Snapshot
+    stored: tuple[str, ...]
+    denies_success: bool
     states: frozenset[str]
     earlier_states: frozenset[str]
     mocked_as: tuple[str, ...]
     meets_handler: bool
     again: Repetition | None
+    passed_by: tuple[type[Exception], ...]
+    form: Form | None
 
     @property
     def fault(self) -> str:
@@ -177,15 +198,18 @@ class Recording(NamedTuple):
     """The recorded runs of an action.
 
     `skipped` are the faults for which there was no time. `database_error` says why the saga was recorded
-    without its database. `errors` has those of the runs that have no result.
+    without its database. `errors` has those of the runs that have no result. `endings` has the `ending` of
+    several fault-free runs, which shows what varies anyway.
     """
 
-    saga: Action
+    name: str
     entry: EntryPoint
     fault_free: Run
     faulted: list[Run]
     skipped: list[Injection]
     errors: list[str]
+    endings: list[Snapshot]
+    notices: list[Notice]
     database_error: str = ""
 
     @property
@@ -204,7 +228,7 @@ class Recording(NamedTuple):
             f"{call.failure} for {call.route}" for call in run.calls if call.failure and call.is_write
         ]
         if run.raised:
-            failures.append(f"{run.raised} from {self.saga.name}")
+            failures.append(f"{run.raised} from {self.name}")
         elif self.is_request and run.returned and run.returned[0].status_code >= 400:
-            failures.append(f"status {run.returned[0].status_code} from {self.saga.name}")
+            failures.append(f"status {run.returned[0].status_code} from {self.name}")
         return failures

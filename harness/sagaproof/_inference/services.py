@@ -7,23 +7,17 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from sagaproof._inference.guesses import ServiceGuess, WriteGuess
-from sagaproof._inference.recording import Call, Recording, Run
-from sagaproof._inference.undos import NAMED_AS_UNDO, guess_missing_undo, guess_seen_undo, returned_values
-from sagaproof._inference.write_watcher import is_plain_read, safe_route
+from sagaproof._inference.recorded_rows import RecordedConsequences
+from sagaproof._inference.recording import REJECTION, Call, Recording, Run
+from sagaproof._inference.request_kinds import is_upsert
+from sagaproof._inference.undos import guess_restore, guess_routine_undo, guess_seen_undo
+from sagaproof._inference.write_watcher import is_plain_read
 from sagaproof._intercept.failures.evidence import OF_SUITE
 from sagaproof._intercept.function_calls import evidence_for
 from sagaproof._wire.messages import AWS
-from sagaproof._wire.normalize import leaves, plain
-from sagaproof._words import is_message
+from sagaproof._wire.normalize import plain
+from sagaproof._words import is_about_messages, is_alert, is_idempotency_key, is_message, is_undo
 
-_MESSAGE: Final = re.compile(
-    r"mail|sms|messages?\b|notif|repl(y|ies)|\bsend|\bses\b|publish|twilio", re.IGNORECASE
-)
-_ALERT: Final = re.compile(r"alert|slack|pager|opsgenie|incident|escalat|\bhooks?\b|webhook", re.IGNORECASE)
-_KEY_NAME: Final = re.compile(
-    r"idempoten|paypal-request-id|client(request)?token|deduplicationid", re.IGNORECASE
-)
-_ID_NAME: Final = re.compile(r"(?i:(^|[._])(id|uuid|key|slug|sid|name|ref|reference))$|[a-z]Id$")
 _AWS_UPSERT: Final = re.compile(r"s3\.(Put|Copy)\w+|dynamodb\.PutItem|[\w-]+\.Delete\w+")
 
 
@@ -32,9 +26,9 @@ def guess_services(recording: Recording) -> dict[str, ServiceGuess]:
     calls = recording.fault_free.calls
     last_index = max(index for index, call in enumerate(calls) if call.is_write)
     services = {call.address: ServiceGuess() for call in calls[: last_index + 1]}
-    for index, call in _not_plain_reads(recording.fault_free):
+    for _, call in _not_plain_reads(recording.fault_free):
         service = services.setdefault(call.address, ServiceGuess())
-        route = service.route_of(call) or service.adopt(_route(call, calls[:index]), call)
+        route = service.route_of(call) or service.adopt(call.route, call)
         if call.is_write:
             _guess_repeats(call, service, service.writes.setdefault(route, WriteGuess()))
         elif route not in service.reads:
@@ -43,10 +37,10 @@ def guess_services(recording: Recording) -> dict[str, ServiceGuess]:
     _allow_usual_repeats(calls, services)
     last = services[calls[last_index].address].write_of(calls[last_index])
     for index, call in enumerate(calls):
-        if call.is_write:
-            guess_missing_undo(recording, index, services[call.address])
-    for call in calls:
         write = services[call.address].write_of(call) if call.is_write else None
+        if write is not None:
+            guess_routine_undo(call, calls[index + 1 :], write)
+            write.comment = write.comment or _why_no_pivot(call, recording)
         if write is not None and not write.comment:
             _guess_pivot(call, write, is_last=write is last)
     _add_evidence(recording, services)
@@ -78,18 +72,19 @@ def _guess_from_faults(recording: Recording, services: dict[str, ServiceGuess]) 
     faulted = [
         (call, run.calls[:index]) for run in recording.faulted for index, call in _not_plain_reads(run)
     ]
+    usual = RecordedConsequences(recording.fault_free, recording.fault_free)
     # Undos first: a call that one run cannot explain may have a clear meaning in another.
     for call, earlier in faulted:
         route = call.route
         service = services.setdefault(call.address, ServiceGuess())
-        if call.is_write and (
-            NAMED_AS_UNDO.search(route) or not (_ALERT.search(route) or _MESSAGE.search(route))
-        ):
+        if call.is_write and (is_undo(route) or not (is_alert(route) or is_about_messages(route))):
             guess_seen_undo(call, earlier, service)
-    for call, earlier in faulted:
+        if call.is_write and not usual.is_usual_request(call):
+            guess_restore(call, earlier, service)
+    for call, _ in faulted:
         service = services[call.address]
         if service.route_of(call) is None:
-            _guess_other(call, earlier, service)
+            _guess_other(call, service)
         known = service.write_of(call)
         # An alert may have been seen only while calls were made to fail, so that no mock was called.
         is_untried_alert = known is not None and "alert" in known.options and call.response is None
@@ -101,51 +96,55 @@ def _not_plain_reads(run: Run) -> Iterator[tuple[int, Call]]:
     return ((index, call) for index, call in enumerate(run.calls) if not is_plain_read(call.request.target))
 
 
-def _route(call: Call, earlier: Sequence[Call]) -> str:
-    """Return the route of a call, with a parameter for each value that may differ in another test."""
-    values = [value for other in earlier for name, value in returned_values(other) if _ID_NAME.search(name)]
-    for other in earlier:
-        values += [value for name, value in leaves(plain(other.request.fields())) if _ID_NAME.search(name)]
-    return safe_route(call.request.target.method, call.path, (*values, *call.ids))
-
-
 def _guess_repeats(call: Call, service: ServiceGuess, write: WriteGuess) -> None:
     """Guess what makes a write safe to repeat."""
     target = call.request.target
-    if name := next(filter(_KEY_NAME.search, dict(call.request.headers)), None):
+    if name := next(filter(is_idempotency_key, dict(call.request.headers)), None):
         service.key = name.title()
-    if key := next(filter(_KEY_NAME.search, call.request.fields()), None):
+    if key := next(filter(is_idempotency_key, call.request.fields()), None):
         write.options["key"] = key
     if target.host == AWS:
-        is_upsert = bool(_AWS_UPSERT.fullmatch(call.path))
+        is_repeatable = bool(_AWS_UPSERT.fullmatch(call.path))
     else:
-        is_upsert = call.is_update and target.method not in {"PUT", "DELETE"}  # for those it is the default
-    if is_upsert:
+        is_repeatable = is_upsert(call) and target.method not in {
+            "PUT",
+            "DELETE",
+        }  # for those it is the default
+    if is_repeatable:
         write.options["idempotent"] = True
 
 
-def has_key(call: Call) -> bool:
-    """Whether a request seems to have an idempotency key."""
-    return any(map(_KEY_NAME.search, (*dict(call.request.headers), *call.request.fields())))
-
-
-def _guess_other(call: Call, earlier: Sequence[Call], service: ServiceGuess) -> None:
+def _guess_other(call: Call, service: ServiceGuess) -> None:
     """Declare a call that was made only after a failure and is the undo of no write."""
-    route = service.adopt(_route(call, earlier), call)
+    route = service.adopt(call.route, call)
     if service.route_of(call) is not None:
         return
     if not call.is_write:
         service.reads.append(route)
-    elif NAMED_AS_UNDO.search(route) and call.is_mocked:
+    elif is_undo(route) and call.is_mocked:
         service.writes[route] = WriteGuess({}, "if this compensates a write, make it that write's undo=")
     else:
         service.writes[route] = WriteGuess({"alert": True}, "called only after a failure, to escalate it")
 
 
+def _why_no_pivot(call: Call, recording: Recording) -> str:
+    """Return what the runs show against a write being the point of no return."""
+    runs = [run for run in recording.faulted if run.fault == REJECTION and not run.form]
+    for run in runs:
+        consequences = RecordedConsequences(run, recording.fault_free)
+        goes_on = len(run.history.calls) >= len(recording.fault_free.history.calls) > 1
+        if run.history.plan[0].point == call.point and goes_on and consequences.is_success():
+            return "the saga goes on without it, so it is no pivot"
+        effects = (one for one in run.history.effects if one.full == call.point.operation)
+        if any(map(consequences.is_undone, effects)):
+            return "it goes away with the object that it belongs to"
+    return ""
+
+
 def _guess_pivot(call: Call, write: WriteGuess, *, is_last: bool) -> None:
     if call.is_update:
         write.comment = 'an update, and no undo was seen; add undo= or effect="irreversible" if one applies'
-    elif _MESSAGE.search(" ".join(call.endpoint)) or is_message(call.path):
+    elif is_about_messages(" ".join(call.endpoint)) or is_message(call.path):
         write.options["effect"] = "irreversible"
         write.comment = "a message cannot be undone"
     elif is_last:

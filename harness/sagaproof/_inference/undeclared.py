@@ -5,26 +5,37 @@ from __future__ import annotations
 import getpass
 import re
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 from urllib.parse import unquote
 
 from sagaproof._inference.guesses import unique_name
 from sagaproof._inference.reactions import Reactions
-from sagaproof._inference.recording import Call
+from sagaproof._inference.recording import Call, Form
+from sagaproof._inference.undos import returned_values
 from sagaproof._inference.write_watcher import WriteWatcher, is_in_queued_task, is_plain_read, safe_route
 from sagaproof._intercept.dispatcher import Decoded, Dispatcher
+from sagaproof._intercept.failures import Client
+from sagaproof._intercept.failures.construction import construct
+from sagaproof._intercept.failures.failed_call import FailedCall
+from sagaproof._intercept.failures.handlers import caught_classes
+from sagaproof._intercept.failures.libraries import library_of
+from sagaproof._intercept.function_calls import calling_frame
 from sagaproof._intercept.interceptors import Result
 from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._model.event import Called
 from sagaproof._model.history import History
 from sagaproof._model.operation import Operation
 from sagaproof._wire.declarations import ObservedService, observed, write
+from sagaproof._wire.dialect import json_response
 from sagaproof._wire.messages import MAIL_SEND, SMTP, Effect, Request, Response, Target
+from sagaproof._wire.normalize import leaves, plain
 from sagaproof._wire.observed import CANNED, NotMocked, ObservedSystem
 from sagaproof._wire.suggestions import address_for
+from sagaproof._words import is_monitor, names_object
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.operation import Declared
 from sagaproof.errors import UsageError
@@ -100,6 +111,13 @@ class UndeclaredServices(Dispatcher):
         *arguments: Any,
     ) -> None:
         super().__init__(*arguments)
+        self.declared: Mapping[object, ObservedService] = {}
+        """The services of an explored test, by address. Only their names and errors are used."""
+        self.form: Form | None = None
+        """What a failing mock raises in this run, in place of the assumed exception."""
+        self.passed_by: dict[type[Exception], None] = {}
+        """The classes that the handlers around the failed mock of this run name."""
+        self._known_ids: dict[Target, tuple[str, ...]] = {}
         self._watcher = watcher
         self._reactions = reactions
         self._around_saga = around_saga
@@ -129,6 +147,7 @@ class UndeclaredServices(Dispatcher):
         self._previous = list(self._calls.values())
         self._calls.clear()
         self._arguments.clear()
+        self.passed_by = {}
         with super().observing(strict=strict, entry=entry), self._around_saga():
             yield
 
@@ -137,25 +156,41 @@ class UndeclaredServices(Dispatcher):
     ) -> bool:
         """Declare the target of a request that the saga makes, and then decide as usual."""
         if target.scheme == Effect.LOCAL:
-            return self._is_observing and self._reactions.has_failed_response
+            return self._is_observing and self._reactions.fault is not None
         if self._is_observing and target.scheme != SMTP and (target.host, target.port) != self._entry:
             with suppress(UsageError):  # it has no valid route, and is reported as undeclared
                 self._declare(MAIL_SEND if target.is_mail else target)
         return super().wants(target, endpoint, is_own_app=is_own_app, is_mock=is_mock)
 
+    def failing(self, target: Target, client: Client) -> Client:
+        """Return the client with the exception of this run."""
+        if target.is_mock or not client.is_known:
+            self.passed_by |= dict.fromkeys(caught_classes(calling_frame()))
+        if self.form is None:
+            return super().failing(target, client)
+        return client.with_errors(partial(_error_of, self.form, target))
+
     def _declare(self, target: Target) -> None:
         address, path = _address_and_path(target)
         service = self._by_address.get(address)
-        writes = []
+        own, writes = self.declared.get(address), []
         if not is_plain_read(target):
-            writes.append(write(safe_route(target.method, path, self._ids_in(target))))
+            names = (
+                one.name
+                for one in (own.writes if own else ())
+                if one.route.match(target.method, path) is not None
+            )
+            writes.append(
+                write(safe_route(target.method, path, self._ids_in(target)), name=next(names, None))
+            )
         # A route that only matches, as `/{id}` matches `/refunds`, is another operation.
         if service is not None and all(one.route in service.spec.routes for one in writes):
             return
         gate = self._gate()
         if service is None:
-            name = unique_name(address, gate.world.systems)
-            service = _Service(observed(address, name=name, writes=writes), self._calls)
+            name = unique_name(address, gate.world.systems) if own is None else own.name
+            spec = observed(address, name=name, writes=writes, errors=None if own is None else own.errors)
+            service = _Service(spec, self._calls)
             service.normalizer, service.gate = self.normalizer, gate
             self._by_address[address] = service
             self.observed.append(service)
@@ -179,13 +214,23 @@ class UndeclaredServices(Dispatcher):
         # Somebody else may run the replay command.
         with suppress(KeyError, OSError):  # the user has no name
             ids.append(getpass.getuser())
-        return tuple(ids)
+        return (*ids, *self._ids_of_earlier_calls(target))
+
+    def _ids_of_earlier_calls(self, target: Target) -> tuple[str, ...]:
+        """Return the segments that were ids in earlier calls. The first run decides, so that names last."""
+        if target not in self._known_ids and not is_plain_read(target):
+            segments, found = set(unquote(target.path).split("/")), []
+            for call in self._calls.values():
+                values = (*returned_values(call), *leaves(plain(call.fields)))
+                found += [value for name, value in values if value in segments and names_object(name)]
+            self._known_ids[target] = tuple(found)
+        return self._known_ids.get(target, ())
 
     def _decode(self, request: Request) -> Decoded | Request | Result:
         target = request.target
         if target.scheme in {Effect.LOCAL, Effect.UNKNOWN}:
             # A mock of a parser or a check responds to a failure as it does to a success.
-            self._reactions.note_passed(request.params, f"the mock of {target}")
+            self._reactions.note_mock(str(target), request.params or {}, is_output=is_monitor(str(target)))
         if target.scheme == Effect.LOCAL:
             return request
         decoded = super()._decode(request)
@@ -199,6 +244,17 @@ class UndeclaredServices(Dispatcher):
                 address, path, route, request, callers, is_in_queued_task(), ids
             )
         return decoded
+
+
+def _error_of(form: Form, target: Target, status: int) -> Exception:
+    failed = FailedCall(json_response(status, {"error": {"code": form.code, "message": form.code}}), target)
+    library = library_of(form.kind.__module__)
+    error = None if library is None else library.error(failed)
+    if not isinstance(error, form.kind):
+        return construct(form.kind, failed, library)
+    if form.code and isinstance(response := getattr(error, "response", None), dict):  # botocore's
+        response["Error"]["Code"] = form.code
+    return error
 
 
 def _is_moto_running() -> bool:

@@ -12,7 +12,7 @@ from types import FrameType
 from typing import Any, Final, NamedTuple
 
 from sagaproof._intercept.failures import Client, client_of
-from sagaproof._intercept.failures.handlers import deciding_handler
+from sagaproof._intercept.failures.handlers import deciding_handler, supply_mocked_classes
 from sagaproof._intercept.failures.hooks import after_hooks
 from sagaproof._intercept.failures.streams import consume
 from sagaproof._intercept.failures.wrapper import Form
@@ -118,6 +118,7 @@ class FunctionCall(NamedTuple):
         client = self.client
         if isinstance(outcome, Response) and outcome.status < 400:
             return client.succeed(outcome, target)
+        supply_mocked_classes(self.caller)
         library = client.library
         is_http = library is not None and library.response is not None
         if library is not None and is_http:

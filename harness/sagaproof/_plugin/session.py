@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, nullcontext
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -253,7 +254,7 @@ class PytestSession:
         self._conclude(item, campaign)
 
     def _campaign(self, item: pytest.Function, exploration: Exploration, runs: ItemRuns | None) -> Campaign:
-        settings = Settings()
+        settings, comparison = Settings(), None
         try:
             options = self.options
             settings = options.settings_for(exploration)
@@ -276,6 +277,13 @@ class PytestSession:
             subject = subject_of_test(
                 exploration, item.nodeid, arguments, world, options.project, body=body, runs=runs
             )
+            if exploration.compare_runs and runs is not None and settings.faults:
+                from sagaproof._plugin.compared_test import compare  # noqa: PLC0415  # few tests need it
+
+                comparison = compare(
+                    item, exploration, runs, subject.systems, settings=settings, plan=self._plan
+                )
+                subject = replace(subject, ruled=comparison.ruled())
         except SagaproofError as error:
             return failed_campaign(item.nodeid, settings, error)
         self._running = world
@@ -295,6 +303,9 @@ class PytestSession:
         finally:
             self._running = None
             world.close()
+        if comparison is not None:
+            comparison.add_to(campaign)
+            Collector(campaign).add(*comparison.notices())
         Collector(campaign).note(*fixture_warnings(exploration, item.fixturenames))
         Collector(campaign).add(*skipped_checks(exploration.skip_checks))
         return campaign

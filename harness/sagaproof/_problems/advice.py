@@ -110,6 +110,9 @@ _GENERAL: Final[dict[str, str]] = {
     _M.WRITE_AFTER_FAILURE: """
         Before the saga raises, cancel or await each task that it started, for example with
         asyncio.TaskGroup. A plain asyncio.gather leaves the others running when one fails.""",
+    _M.LOST_DATA: """
+        Remove an old value or a record only after the call that it depends on has succeeded. Rewind a stream
+        before each attempt.""",
     _M.EXPIRED_KEY: """
         Stop retrying {operations} before the service forgets the key. After that, look the object up
         instead. {report}""",

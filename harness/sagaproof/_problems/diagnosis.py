@@ -66,11 +66,11 @@ def diagnose(history: History, violations: Mapping[str, Verdict], policy: Policy
     return tuple(map(diagnosis.cause_of, violations))
 
 
-def _has_amount(value: object) -> bool:
+def names_money(value: object) -> bool:
     """Return whether a request has a field that is named like a sum of money."""
     if isinstance(value, Mapping):
-        return any(is_money_field(str(name)) or _has_amount(inner) for name, inner in value.items())
-    return isinstance(value, list | tuple) and any(map(_has_amount, value))
+        return any(is_money_field(str(name)) or names_money(inner) for name, inner in value.items())
+    return isinstance(value, list | tuple) and any(map(names_money, value))
 
 
 def _key_counts(history: History) -> Counter[str]:
@@ -189,7 +189,7 @@ class _Diagnosis:
     def _of_missing(self, mistake: Mistake, fate: Fate) -> Cause:
         """Blame the call that the fault-free run makes for a missing effect."""
         usual = (self._history.twin or self._history).calls[fate.effect.call]
-        name, has_amount = usual.operation.full, _has_amount(usual.first.args)
+        name, has_amount = usual.operation.full, names_money(usual.first.args)
         return Cause(mistake.value, name, usual.first.site, name, (), Conduct(skipped=True), has_amount)
 
     def _was_left_to_redelivery(self) -> bool:
@@ -303,7 +303,7 @@ class _Diagnosis:
             escalated=bool(history.cases),
             rollback_raised=bool(history.rollback_error),
         )
-        unless, has_amount = tuple(map(str, unless)), _has_amount(forward.first.args)
+        unless, has_amount = tuple(map(str, unless)), names_money(forward.first.args)
         return Cause(str(mistake), operation.full, call.first.site, step, unless, conduct, has_amount)
 
     def _order_at(self, call: Call) -> Order:

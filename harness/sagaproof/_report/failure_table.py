@@ -13,7 +13,7 @@ from sagaproof._search.collector import plan_size
 from sagaproof._search.consequences import Row
 
 HEADINGS: Final = ("If this call fails", "What stays", "What the caller sees", "What a second attempt does")
-_UNITED: Final = ("faults", "errors", "mocked_as")
+_UNITED: Final = ("faults", "errors", "mocked_as", "warnings")
 _STATES: Final = ("left", "unconfirmed", "clean", "completed")
 
 
@@ -22,6 +22,7 @@ def failure_part(
 ) -> FailurePart:
     """Convert the row of one run."""
     fields = row._asdict() | {"plan": str(row.plan), "site": one_line(sites.short(row.site))}
+    fields["warnings"] = tuple(one_line(sites.short(text)) for text in row.warnings)
     if row.second is not None:
         fields["second"] = SecondAttemptPart(**row.second._asdict())
     return FailurePart(**fields, replay=replay, script=script, action=action)
@@ -49,6 +50,7 @@ def importance(row: FailurePart) -> tuple[object, ...]:
     second = row.second or SecondAttemptPart(ending="")
     loses_work = bool(second.skips) and not second.is_canned
     return (
+        not row.warnings,
         _STATES.index(row.state),
         row.guessed == row.stays or row.is_doubtful,
         len(Plan.parse(row.plan).faults),
@@ -122,6 +124,7 @@ def row_lines(row: FailurePart) -> list[str]:
         f"   stays           {cells.stays}",
         f"   caller sees     {cells.caller}",
         f"   second attempt  {cells.second}",
+        *(f"   warning         {text}" for text in row.warnings),
         f"   replay          {row.replay}",
     ]
 

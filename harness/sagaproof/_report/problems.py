@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from math import inf
 
 from sagaproof._checks.mistakes import SEVERITIES, impact_order, severity_of, title_of
+from sagaproof._checks.rules.catalogue import RULES
 from sagaproof._model.plan import Plan
 from sagaproof._problems.advice import OPERATIONS
 from sagaproof._report.check_docs import fix_of
@@ -68,7 +69,7 @@ def _problem(mistake: str, occurrences: Sequence[OccurrencePart]) -> ProblemPart
     locations = (one.location for one in (*own, *occurrences) if one.location is not None)
     return ProblemPart(
         id=mistake,
-        title=title_of(mistake, lead.step, lead.location.operation if lead.location else ""),
+        title=_title(lead),
         severity=min((one.severity for one in own), key=SEVERITIES.index),
         locations=tuple(dict.fromkeys(locations)),
         plan=lead.example.plan,
@@ -76,6 +77,12 @@ def _problem(mistake: str, occurrences: Sequence[OccurrencePart]) -> ProblemPart
         findings=tuple(sorted({key for one in occurrences for key in one.findings})),
         example=lead.example,
     )
+
+
+def _title(lead: OccurrencePart) -> str:
+    if lead.example.check in RULES:
+        return RULES[lead.example.check].title.format(lead.step)
+    return title_of(lead.mistake, lead.step, lead.location.operation if lead.location else "")
 
 
 def _fix(occurrences: Sequence[OccurrencePart]) -> str:

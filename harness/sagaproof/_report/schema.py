@@ -471,6 +471,7 @@ class FailurePart(Part):
     path, and the `missing` ones were not made. `caller` says how the saga ends, and `errors` has the classes
     that it raises. Of `stays`, the `guessed` calls are only assumed to be writes. `mocked_as` says how an
     audit has failed the mock of an unknown client. The row `is_doubtful` if a handler depends on a guess.
+    `warnings` are the findings of the audit's rules that are no problems.
 
     The `state` is "left" if a write stays that the saga saw succeed, "unconfirmed" if only writes stay that
     it saw fail, "clean" if none stays, and "completed" if the saga got over the failure.
@@ -496,6 +497,7 @@ class FailurePart(Part):
     second: SecondAttemptPart | None
     plan: str
     replay: str
+    warnings: tuple[str, ...] = ()
 
     @property
     def has_leftovers(self) -> bool:

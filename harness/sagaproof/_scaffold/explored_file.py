@@ -157,27 +157,13 @@ class ExploredFile:
             yield f"    saga_call={self._saga.number},  # the test calls it several times"
         yield f"    systems=[{', '.join(systems)}],"
         yield '    level="basic",  # once it passes, raise this to "standard", then to "strict"'
+        yield "    compare_runs=True,  # the rules of the audit"
         inference = self._inference
         if inference.families:
             families = ", ".join(map(quoted, inference.families))
             yield f"    families=[{families}],  # your code handles these in a way of their own"
         if inference.claim:
             yield f"    claim={inference.claim.source},  # guess: anything else reports a failure"
-        if inference.best_effort:
-            yield "    best_effort=["
-            for operation, reason in inference.best_effort.items():
-                yield f"        {quoted(operation)},  # guess: {' '.join(reason.split())}"
-            yield "    ],"
-        if inference.at_least_once:
-            yield "    delivery={"
-            for operation, reason in inference.at_least_once.items():
-                yield f'        {quoted(operation)}: "at-least-once",  # guess: {reason}'
-            yield "    },"
-        if inference.exclude:
-            yield "    # guess: the code reports these failures by other means than its result"
-            yield "    exclude={"
-            yield from (f"        {quoted(cell)}: {quoted(why)}," for cell, why in inference.exclude.items())
-            yield "    },"
         yield from self._leftovers()
         yield ")"
 

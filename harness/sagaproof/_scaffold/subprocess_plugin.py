@@ -15,6 +15,7 @@ import pytest
 from sagaproof._api.pytest_compat import uses_our_world
 from sagaproof._inference.actions import find_actions, select_action
 from sagaproof._inference.inference import Inference
+from sagaproof._inference.recorded_runs import Recorded
 from sagaproof._inference.recorder import Recorder
 from sagaproof._inference.repeated_test import RepeatedTest, containment_for
 from sagaproof._inference.write_watcher import WriteWatcher
@@ -100,11 +101,12 @@ def _record(item: pytest.Function) -> dict[str, Any]:
         test = RepeatedTest(item, containment)
         with test.contained():
             actions = find_actions(test, frozenset(sys.modules))
-            recording = Recorder(test, select_action(actions, label)).record()
+            saga = select_action(actions, label)
+            recording = Recorder(Recorded.of(test, saga)).record()
     if test.error is not None:
         raise test.error
-    inference = Inference(recording)
-    saga, services = inference.saga, inference.services
+    inference = Inference(saga, recording)
+    services = inference.services
     found = [f"saga {saga.module}{'.' if saga.module else ''}{saga.name}"]
     for address, service in services.items():
         for route, write in service.writes.items():
@@ -126,7 +128,9 @@ def _record(item: pytest.Function) -> dict[str, Any]:
     result: dict[str, Any] = {"path": str(path), "source": source, "found": found}
     if inference.tables is not None:
         found.append("commits to a database")
-        result["without_database"] = ExploredFile(item, Inference(recording, with_database=False)).source()
+        result["without_database"] = ExploredFile(
+            item, Inference(saga, recording, with_database=False)
+        ).source()
     return result
 
 

@@ -49,6 +49,7 @@ class Row(NamedTuple):
     second: SecondAttempt | None
     guessed: tuple[str, ...] = ()
     mocked_as: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
 
 
 def first_attempt(history: History) -> History:
@@ -179,9 +180,9 @@ class Consequences:
         is_confirmed = any(self.first.calls[effect.call].ok for effect in self.stays)
         return "left" if is_confirmed else "unconfirmed"
 
-    def row(self) -> Row | None:
+    def row(self, *, is_required: bool = False) -> Row | None:
         """Return the row. A saga with one write has one only if that write succeeds and stays."""
-        if not self.failed or (self._usual.total() < 2 and self.state != "left"):
+        if not self.failed or (self._usual.total() < 2 and self.state != "left" and not is_required):
             return None
         ending, planned = self.first.ending, {one.point: one.fault for one in self.history.plan}
         attempts = (one.called.point for call in self.failed for one in call.arrivals)

@@ -9,10 +9,12 @@ from sagaproof._checks.analysis.storage_damage import is_excused
 from sagaproof._checks.base import Builtin
 from sagaproof._checks.best_effort import BestEffort
 from sagaproof._checks.campaign_check import CampaignCheck, Check, Fold, JoinedFold
+from sagaproof._checks.catalogue import TRAITS
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.outcome import with_logged_failure
 from sagaproof._checks.fate.policy import Caveat, Policy, Suspicion
 from sagaproof._checks.protocol import Facts, RunCheck, RunName, State, Verdict, verdict_of
+from sagaproof._checks.rules.scope import is_compared, is_left_to_rules, with_rollback_as_failure
 from sagaproof._model.event import Responded
 from sagaproof._model.history import History, amended
 from sagaproof._model.interleaving import Saga, is_preempted, sagas_of
@@ -60,7 +62,9 @@ class Judge:
         settings: Settings,
         sometimes: Sequence[Sometimes] = (),
         on_error: Callable[[str, RunName | None], None] | None = None,
+        ruled: Container[tuple[str, str]] | None = None,
     ) -> None:
+        self._ruled = ruled if settings.level == "basic" else None
         self.policy = policy_of(settings)
         self.best_effort = BestEffort(settings.best_effort)
         self._accepted = settings.accepted_ids
@@ -82,11 +86,27 @@ class Judge:
     def judge(self, history: History) -> Verdicts:
         """Apply the run checks to a history. What rests on the guessed form of a failure is a warning."""
         verdicts, doubted = self._judge_whole(history), doubted_failures(history)
+        if verdicts.violations and self._has_rules(history):
+            verdicts = verdicts._replace(violations=self._not_ruled(history, verdicts.violations))
         self.has_doubts |= bool(doubted)
         if not doubted or not verdicts.violations:
             return verdicts
         caveat = Suspicion("unknown-outcome", doubted[0].point.operation)
         return Verdicts({}, verdicts.passed, (caveat,))
+
+    def _has_rules(self, history: History) -> bool:
+        return self._ruled is not None and is_compared(history)
+
+    def _not_ruled(self, history: History, violations: dict[str, Verdict]) -> dict[str, Verdict]:
+        """Leave out the violations on which the rules have given their own verdict."""
+        own = {slug: verdict for slug, verdict in violations.items() if not is_left_to_rules(slug, history)}
+        for slug, cause in zip(list(own), self.diagnose(history, own), strict=True):
+            is_symptom = slug in TRAITS and (
+                TRAITS[slug].shows == "leftover" or TRAITS[slug].mistake == cause.mistake
+            )
+            if is_symptom and (cause.mistake, cause.step) in (self._ruled or ()):
+                del own[slug]
+        return own
 
     def _judge_whole(self, history: History) -> Verdicts:
         if not history.is_interleaved:
@@ -127,6 +147,8 @@ class Judge:
         if history.logs and self.policy.is_strict:
             # Strict asks for escalations. A runner that a machine shares with lower levels has the log too.
             history = amended(history, logs=())
+        if self._has_rules(history):
+            history = with_rollback_as_failure(history)
         return with_logged_failure(self.best_effort.view(history))
 
     def _judge(self, history: History, checks: Iterable[RunCheck], whole: History) -> Verdicts:

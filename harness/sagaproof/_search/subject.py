@@ -37,7 +37,8 @@ class Subject:
     """A saga with its driver, systems and checks.
 
     `hosts` gives a system additional host names. Each of `patterns` should match an operation. `warnings`
-    are about settings without an effect.
+    are about settings without an effect. If the rules that compare runs have judged the saga, `ruled` has the
+    mistakes on which they have the last word, each with its step.
     """
 
     name: str
@@ -53,6 +54,7 @@ class Subject:
     host: HostedTest | None = None
     patterns: tuple[Pattern, ...] = ()
     warnings: tuple[str, ...] = ()
+    ruled: frozenset[tuple[str, str]] | None = None
 
     def all_scripts(self) -> Iterator[Script]:
         """Each script, followed by its variants that are abandoned after each call."""

@@ -1,4 +1,4 @@
-"""Find the handler that makes a run depend on the class of an exception. It never chooses that class."""
+"""Read the handlers around a call, and find one that makes a run depend on the class of an exception."""
 
 from __future__ import annotations
 
@@ -13,7 +13,9 @@ from typing import Final
 
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.failures.source import Definition, definition_of, error_classes, value_of
+from sagaproof._intercept.mocks.origins import origin_of
 from sagaproof._sandbox.call_sites import frames_of, is_foreign, is_of_user
+from sagaproof._wire.normalize import is_mock
 
 _HELPERS_MAX: Final = 3
 _OF_ANY_ERROR: Final = frozenset(dir(Exception))
@@ -40,6 +42,42 @@ def deciding_handler(error: Exception, caller: FrameType | None) -> str:
                 if not kinds or any(issubclass(kind, Exception) for kind in kinds):  # not only a cancellation
                     place = here
     return place
+
+
+def caught_classes(caller: FrameType | None) -> Iterator[type[Exception]]:
+    """Yield the classes that the handlers around a call name, innermost first, without the built-in ones."""
+    for frame, handler in _handlers_around(caller):
+        for kind in _caught_by(handler, ChainMap(frame.f_locals, frame.f_globals)):
+            if issubclass(kind, Exception) and kind.__module__ != "builtins":
+                yield kind
+
+
+def supply_mocked_classes(caller: FrameType | None) -> None:
+    """Replace each Mock in an `except` clause around a call, like `client.exceptions.NotFound`, by a class.
+
+    Python raises `TypeError` as soon as any exception meets such a clause, which production never does.
+    """
+    for frame, handler in _handlers_around(caller):
+        names = ChainMap(frame.f_locals, frame.f_globals)
+        for node in handler.type.elts if isinstance(handler.type, ast.Tuple) else [handler.type]:
+            if not isinstance(node, ast.Attribute) or not is_mock(owner := _through_mocks(node.value, names)):
+                continue
+            if is_mock(member := getattr(owner, node.attr, None)):
+                real = error_classes(origin_of(member, frame).real)
+                setattr(owner, node.attr, real[0] if real else type(node.attr, (Exception,), {}))
+
+
+def _through_mocks(node: ast.expr, names: Mapping[str, object]) -> object:
+    """Return the value of a name or an attribute, also if a Mock has yet to create it."""
+    if isinstance(node, ast.Attribute) and is_mock(owner := _through_mocks(node.value, names)):
+        return getattr(owner, node.attr, None)
+    return value_of(node, names)
+
+
+def _handlers_around(caller: FrameType | None) -> Iterator[tuple[FrameType, ast.ExceptHandler]]:
+    for frame in filter(is_of_user, takewhile(_is_in_saga, frames_of(caller))):
+        for handlers in _guards_at(definition_of(frame.f_code), frame.f_lineno):
+            yield from ((frame, handler) for handler in handlers)
 
 
 def _is_in_saga(frame: FrameType) -> bool:

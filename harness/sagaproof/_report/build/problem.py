@@ -5,6 +5,7 @@ from __future__ import annotations
 import linecache
 from dataclasses import replace
 
+from sagaproof._checks.rules.catalogue import RULES
 from sagaproof._model.history import History
 from sagaproof._problems.advice import advice_for
 from sagaproof._problems.cause import Cause
@@ -27,7 +28,9 @@ def occurrence_part(
     example = replace(occurrence.example, plans=1)
     example.twin = example.twin if example.over_runs else None
     advice: tuple[str, ...] = ()
-    if history is not None:
+    if example.check in RULES:
+        advice = (RULES[example.check].fix,)
+    elif history is not None:
         is_machine = campaign.sample is not None
         advice = advice_for(
             cause, history.operations, campaign.settings.level, is_machine=is_machine, engine=campaign.engine

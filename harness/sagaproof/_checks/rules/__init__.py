@@ -1,0 +1,1 @@
+"""The rules that judge an action without declarations, by comparing its runs."""

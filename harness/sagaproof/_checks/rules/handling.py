@@ -1,0 +1,169 @@
+"""The rules about what an action does with a failure, and what it tells its caller."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from sagaproof._checks.fate.record import State
+from sagaproof._checks.rules.trial import Crash, Harm, Kind, Outcome, Trial, Trials
+
+
+def crashing_handler(trial: Trial, _trials: Trials) -> Iterator[Harm]:
+    """Find a programming error in an error path."""
+    crash = trial.reaction.crash
+    if crash is None or not crash.is_in_handler:
+        return
+    # A handler may rightly expect the vendor's own error fields. The other faults of this call have none.
+    if crash.is_certain or not trial.is_invented:
+        says = f"after {trial.failed.name} fails, the error path raises {crash.error}: {crash.text}"
+        yield Harm(trial.failed, says, crash.doubt, crash.place)
+
+
+def failure_as_data(trial: Trial, _trials: Trials) -> Iterator[Harm]:
+    """Find an error response that the code takes for the result of its call."""
+    failed, reaction = trial.failed, trial.reaction
+    if not trial.is_lost or trial.stored_success or _may_be_expected(trial):
+        return
+    if reaction.crash is not None and not reaction.crash.is_in_handler:
+        crash = reaction.crash
+        says = f"the failure of {failed.name} is used as its result, which raises {crash.error}: {crash.text}"
+        yield Harm(failed, says, _why_no_crash(trial, crash), crash.place)
+    elif reaction.returns_body and not (reaction.is_noticed or reaction.keeps_status or reaction.parser):
+        yield Harm(failed, f"nothing reads the status of {failed.name}, and its error body is returned")
+
+
+def _why_no_crash(trial: Trial, crash: Crash) -> str:
+    return "the error body is made up, and the caller does get an error" if trial.is_invented else crash.doubt
+
+
+def _may_be_expected(trial: Trial) -> bool:
+    """Whether the status may be an answer that the code accepts, such as "it exists already"."""
+    return trial.fault.status in {401, 403, 404, 409}
+
+
+def _seems_to_succeed(trial: Trial, trials: Trials) -> bool:
+    """Whether a call fails for good, and neither the caller nor another system learns of that."""
+    if not trial.is_lost or trial.failed.is_optional or trial.error_path or _may_be_expected(trial):
+        return False
+    if trial.outcome is not Outcome.SAME or not trials.succeeds or not trials.missing(trial):
+        return False
+    if trial.fault.family != "rejection" or trial.form:
+        return True
+    # Code that fails after an outage has chosen to accept this rejection.
+    outages = (other for other in trials.failing(trial.failed) if other.fault.name == "503")
+    return all(other.outcome is Outcome.SAME for other in outages)
+
+
+def unchecked_failure(trial: Trial, trials: Trials) -> Iterator[Harm]:
+    """Find a write whose failure the code does not even notice."""
+    failed, reaction = trial.failed, trial.reaction
+    if not failed.is_write:
+        return
+    if trial.is_lost and trial.stored_success and not reaction.is_logged:
+        says = f"{failed.name} fails, but {trial.stored_success} afterwards"
+        guess = f"{trial.stored_success} records a success, even if the saga raises afterwards"
+        yield Harm(failed, says, guess=guess)
+    elif _seems_to_succeed(trial, trials) and not reaction.is_noticed:
+        says = f"nothing reads the failure of {failed.name}, and the action {trial.result}"
+        yield Harm(failed, says, _why_checked(trial) or _why_optional(trial))
+
+
+def _why_checked(trial: Trial) -> str:
+    """Return how the failure may come to light outside the test."""
+    if trial.reaction.parser:
+        return f"{trial.reaction.parser} gets the response, and the real one may check it"
+    for step in trial.after:
+        if not step.is_write and step.service == trial.failed.service and not step.keeps_state:
+            return f"{step.name} follows with a canned response, and the real one may show it"
+    return "the response is logged" if trial.reaction.is_logged else ""
+
+
+def _why_optional(trial: Trial) -> str:
+    """Return why the action may do without the failed write."""
+    failed = trial.failed
+    if failed.is_guess:
+        return f"{failed.name} may write to no other system"
+    if failed.is_message and any(step.stays and not step.is_message for step in trial.steps):
+        return "it is named like a notification about other work"
+    later = (step for step in trial.after if step.stays and step.service == failed.service)
+    if failed.kind is Kind.REMOVAL and any(step.nouns <= failed.nouns for step in later):
+        return "it removes what is then created again"
+    return ""
+
+
+def false_success(trial: Trial, trials: Trials) -> Iterator[Harm]:
+    """Find a failed write that the code notices, and still reports as a success."""
+    failed, reaction = trial.failed, trial.reaction
+    if not failed.is_write or not reaction.is_noticed or not _seems_to_succeed(trial, trials):
+        return
+    if not reaction.is_logged and not reaction.told:
+        says = f"the failure of {failed.name} is discarded, and the action {trial.result}"
+        yield Harm(failed, says, _why_optional(trial) or _why_clean_up(trial, trials), reaction.handler)
+    elif not any(step.stays and step.name != failed.name for step in trial.steps):
+        says = f"its only write, {failed.name}, fails, and the action {trial.result}"
+        yield Harm(failed, says, _why_optional(trial) or _why_reported(trial, trials), reaction.handler)
+
+
+def _why_clean_up(trial: Trial, trials: Trials) -> str:
+    ends_a_step = any(step.state is State.UNDONE for step in trials.usual)
+    if trial.failed.kind is Kind.REMOVAL and not ends_a_step and any(step.stays for step in trial.steps):
+        return "it is a removal beside other work, and may only tidy up"
+    return ""
+
+
+def _why_reported(trial: Trial, trials: Trials) -> str:
+    if trial.reaction.told:
+        return f"{trial.reaction.told} may report it"
+    if not trials.says_success:
+        return "it is logged, and the result is no status"
+    if trial.failed.is_message:
+        return "it is logged, and named like a notification"
+    return "it is logged, and other items succeed" if any(step.stays for step in trial.steps) else ""
+
+
+def uneven_tolerance(trial: Trial, trials: Trials) -> Iterator[Harm]:
+    """Find a call whose error statuses the code gets over, while a refused connection ends the action."""
+    failed = trial.failed
+    if trial.fault.name != "refused" or (
+        trial.history.ending.how != "raised" and trial.result != "status 500"
+    ):
+        return
+    if trial.error_path or trial.reaction.crash is not None or not trials.succeeds:
+        return
+    for other in trials.failing(failed):
+        is_handled = other.fault.name == "503" and other.is_lost and other.reaction.is_noticed
+        if not is_handled or other.doubt or other.outcome is Outcome.FAILURE:
+            continue
+        left = [step.name for step in trial.before if step.stays]
+        says = f"the action goes on if {failed.name} gets a 503, but fails if it gets no response"
+        if left:
+            yield Harm(failed, f"{says}, although {left[0]} has succeeded", place=other.reaction.handler)
+        else:
+            yield Harm(failed, says, "nothing is left behind", other.reaction.handler)
+
+
+def failed_read(trial: Trial, trials: Trials) -> Iterator[Harm]:
+    """Find a read whose failure decides what is written, as if it were an answer."""
+    failed, reaction = trial.failed, trial.reaction
+    if failed.is_write or not trial.is_lost or trial.outcome is Outcome.FAILURE or not trials.succeeds:
+        return
+    if (trial.fault.family == "rejection" and not trial.form) or _may_be_expected(trial) or reaction.parser:
+        return
+    if any(step.state is State.UNDONE for step in trial.before):
+        return
+    for step in trial.after:
+        is_about_it = step.service == failed.service and bool(step.nouns & failed.nouns)
+        if step.kind is Kind.REMOVAL and not step.is_usual:
+            says = f"{failed.name} fails, and the code then calls {step.name}, which it otherwise does not"
+            yield Harm(failed, says, place=reaction.handler)
+            return
+        if step.kind is Kind.CREATION and is_about_it and not step.is_message:
+            says = f"{failed.name} fails, and the code calls {step.name} as if it had found nothing"
+            excuse = "it also does so after the response in this test" if step.is_usual else ""
+            yield Harm(failed, says, excuse, reaction.handler)
+            return
+    if _seems_to_succeed(trial, trials) and not reaction.is_logged and not reaction.told:
+        skipped = trials.missing(trial)[0]
+        says = f"{failed.name} fails, so {skipped.name} is left out, and the action {trial.result}"
+        excuse = f"{skipped.name} may write to no other system" if skipped.is_guess else ""
+        yield Harm(failed, says, excuse, reaction.handler)

@@ -1,0 +1,219 @@
+"""The rules about effects that a failure leaves behind, repeats or loses."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+
+from sagaproof._checks.fate.record import State
+from sagaproof._checks.rules.trial import Harm, Kind, Outcome, Step, Trial, Trials, ordering_place
+
+
+def orphan(trial: Trial, trials: Trials) -> Iterator[Harm]:
+    """Find a new object that nobody knows of after the action has failed."""
+    failed = trial.failed
+    if not _gives_up(trial, trials) or failed.kind is Kind.COMMIT:
+        return
+    for step in _left_before(trial):
+        if step.kind is not Kind.CREATION or _undone_in(step, trials) is not None:
+            continue
+        if (
+            _is_finished(step, trial, trials)
+            or _is_recorded(step, trial)
+            or _is_picked_up(step, trial, trials)
+        ):
+            continue
+        says = f"{failed.name} is rejected, and what {step.name} has created stays with no record of it"
+        yield Harm(step, says, _why_no_orphan(step, trial), ordering_place(step, failed))
+        return  # the later ones are often its parts
+
+
+def _gives_up(trial: Trial, trials: Trials) -> bool:
+    return trials.succeeds and trial.is_rejected and trial.outcome is Outcome.FAILURE
+
+
+def _left_before(trial: Trial) -> list[Step]:
+    return [step for step in trial.before if step.stays and not step.is_optional]
+
+
+def _is_finished(step: Step, trial: Trial, trials: Trials) -> bool:
+    """Whether no work on an object is missing: only reads and clean-ups, or the next items of a loop."""
+    missing = [one for one in trials.missing(trial) if one.kind is not Kind.REMOVAL]
+    later = [one for one in trials.usual[step.call.index + 1 :] if one.name == step.name]
+    if later and not any(one.is_write for one in trials.usual[trial.failed.call.index : later[0].call.index]):
+        return True
+    return not missing
+
+
+def _is_recorded(step: Step, trial: Trial) -> bool:
+    """Whether the id has reached the caller, the log or another system. Its own service has it anyway."""
+    later = trial.steps[step.call.index + 1 :]
+    records = [one for one in later if one.stays and one.service != step.service] + trial.error_path
+    return step.is_named_in(trial.reaction.known) or any(step.is_named_in(one.sent) for one in records)
+
+
+def _is_picked_up(step: Step, trial: Trial, trials: Trials) -> bool:
+    """Whether a second attempt goes on with the object of the first."""
+    rerun = trial.rerun
+    if rerun is not None and rerun.outcome is not Outcome.FAILURE and not rerun.writes[step.name]:
+        return True
+    # A canned mock cannot say that the object exists, but a run in which the creation conflicts does.
+    conflicts = [other for other in trials.failing(step) if other.fault.status == 409]
+    return step.has_key or any(other.goes_on or _reads_like(step, other.after) for other in conflicts)
+
+
+def _reads_like(step: Step, others: Sequence[Step]) -> bool:
+    return any(not other.is_write and other.service == step.service for other in others)
+
+
+def _is_looked_up(step: Step, trial: Trial) -> bool:
+    earlier = trial.steps[: step.call.index]
+    return _reads_like(step, [read for read in earlier if step.nouns <= read.nouns or not step.nouns])
+
+
+def _why_no_orphan(step: Step, trial: Trial) -> str:
+    if step.is_message:
+        return "it is named like a message, which cannot be taken back"
+    if trial.error_path:
+        return f"{trial.error_path[0].name} may deal with it"
+    if _is_looked_up(step, trial):
+        return "the code looks it up first, so a second attempt may find it"
+    if trial.failed.is_guess:
+        return f"{trial.failed.name} may reach no other system"
+    return ""
+
+
+def _undone_in(step: Step, trials: Trials) -> Trial | None:
+    """Return a run whose error path undoes this write."""
+    point = step.call.first.point
+    for other in trials.faulted:
+        is_undone = any(one.call.first.point == point and one.state is State.UNDONE for one in other.before)
+        if is_undone and other.error_path:
+            return other
+    return None
+
+
+def skipped_undo(trial: Trial, trials: Trials) -> Iterator[Harm]:
+    """Find a write that the code undoes after one failure, and leaves after a comparable one."""
+    failed = trial.failed
+    if not _gives_up(trial, trials) or (
+        trial.reaction.crash is not None and trial.reaction.crash.is_in_handler
+    ):
+        return
+    for step in _left_before(trial):
+        other = _undone_in(step, trials)
+        if other is None or step.kind is Kind.COMMIT or _is_completed_by_rerun(step, trial):
+            continue
+        says = (
+            f"{step.name} stays if {failed.name} fails ({trial.fault.name}), although the code undoes it if "
+            f"{other.failed.name} fails ({other.fault.name})"
+        )
+        yield Harm(step, says, _why_no_undo(step, trial, trials), ordering_place(step, failed))
+        return
+
+
+def _is_completed_by_rerun(step: Step, trial: Trial) -> bool:
+    rerun = trial.rerun
+    if rerun is None or rerun.outcome is Outcome.FAILURE:
+        return False
+    return not rerun.writes[step.name] and bool(rerun.writes[trial.failed.name])
+
+
+def _why_no_undo(step: Step, trial: Trial, trials: Trials) -> str:
+    """A write that no failure undoes may be the pivot, after which a rollback would be wrong."""
+    for later in trial.before[step.call.index + 1 :]:
+        is_part = later.service == step.service and step.is_named_in(later.sent)
+        if later.stays and not is_part and _undone_in(later, trials) is None:
+            return f"{later.name} has succeeded, and may be the point of no return"
+    if any(step.is_named_in(one.sent) for one in trial.error_path):
+        return "the error path passes its id on"
+    return ""
+
+
+def lost_work(trial: Trial, trials: Trials) -> Iterator[Harm]:
+    """Find a write that a second attempt does not make, because of what the first has left."""
+    rerun, failed = trial.rerun, trial.failed
+    if rerun is None or not trial.is_lost or not trials.succeeds or trial.error_path:
+        return
+    causes = [step for step in trial.steps if step.stays and step.keeps_state]
+    made = Counter(step.name for step in trial.steps if step.state is State.REMAINING) + rerun.writes
+    wanted = Counter(step.name for step in trials.usual if step.state is State.REMAINING)
+    skipped = [step for step in trials.missing(trial) if made[step.name] < wanted[step.name]]
+    work = [step for step in skipped if step.kind is not Kind.COMMIT and not step.is_optional]
+    # A message that was not deleted comes again, but only after its visibility timeout.
+    if not causes or not work or any(step.kind is Kind.REMOVAL for step in skipped):
+        return
+    if failed.kind is Kind.COMMIT or failed.is_optional:
+        return
+    lost, cause = work[0].name, causes[-1]
+    place = ordering_place(failed, cause)
+    if rerun.outcome is Outcome.FAILURE:
+        if rerun.refused:
+            says = f"after {failed.name} fails, a second attempt is stuck at {rerun.refused}"
+            yield Harm(failed, f"{says}, and never gets to {lost}", place=place)
+        return
+    says = f"{cause.name} stays when {failed.name} fails, and a second attempt succeeds without {lost}"
+    yield Harm(failed, says, _why_not_needed(trial), place)
+
+
+def _why_not_needed(trial: Trial) -> str:
+    if trial.failed.is_guess:
+        return f"{trial.failed.name} may reach no other system"
+    if trial.outcome is not Outcome.FAILURE and trial.failed.is_message:
+        return "it is named like a message, and the code goes on without it"
+    return ""
+
+
+def duplicate(trial: Trial, _trials: Trials) -> Iterator[Harm]:
+    """Find a write that the code repeats after it was applied, without the same key."""
+    failed, retries = trial.failed, trial.retries
+    if retries.copies < 2:
+        return
+    key = "with another idempotency key" if failed.has_key else "without an idempotency key"
+    says = f"{failed.name} was applied although it failed, and the code sent it again {key}"
+    yield Harm(
+        failed, says, retries.excuse, guess=f"the real service applies {failed.name} again if it is repeated"
+    )
+
+
+def lost_data(trial: Trial, trials: Trials) -> Iterator[Harm]:
+    """Find a removal whose replacement fails, or that takes away the record of something that stays."""
+    failed = trial.failed
+    if not trial.is_lost or trial.error_path or not trials.succeeds:
+        return
+    if failed.kind is Kind.REMOVAL:
+        yield from _lost_record(trial)
+    elif failed.is_write and failed.kind is not Kind.COMMIT:
+        yield from _not_replaced(trial)
+
+
+def _not_replaced(trial: Trial) -> Iterator[Harm]:
+    failed = trial.failed
+    alike = [step for step in trial.before if step.service == failed.service and step.nouns == failed.nouns]
+    writes = [step for step in alike if step.is_write]
+    if not writes or writes[-1].kind is not Kind.REMOVAL or not writes[-1].stays:
+        return
+    removal, excuse = writes[-1], ""
+    if _reads_like(removal, trial.before):
+        excuse = "the code reads the current state first, so a second attempt may restore it"
+    elif failed.is_message:
+        excuse = f"{failed.name} is named like a message"
+    says = f"{removal.name} has removed the old value when {failed.name} fails, so neither is left"
+    guess = f"{failed.name} replaces what {removal.name} removes"
+    yield Harm(removal, says, excuse, ordering_place(removal, failed), guess)
+
+
+def _lost_record(trial: Trial) -> Iterator[Harm]:
+    failed = trial.failed
+    if trial.fault.family == "rejection":
+        return  # the code may take it to mean that the object is gone
+    if any(step.stays and failed.is_named_in(step.deleted) for step in trial.steps):
+        says = f"{failed.name} fails, but the row with the id of its object is deleted"
+        is_logged = trial.reaction.is_logged and failed.is_named_in(trial.reaction.known)
+        yield Harm(failed, says, "the log has the id" if is_logged else "", trial.reaction.handler)
+
+
+def emptied_retry(trial: Trial, _trials: Trials) -> Iterator[Harm]:
+    """Find a retry that sends a stream which the first attempt has used up."""
+    if field := trial.retries.emptied:
+        yield Harm(trial.failed, f"{trial.failed.name} is repeated, but this time its {field} is empty")

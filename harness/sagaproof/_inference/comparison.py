@@ -1,0 +1,179 @@
+"""Apply the rules to a recording, and put their verdicts into a campaign."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+
+from sagaproof._checks.fate.record import State
+from sagaproof._checks.mistakes import Mistake
+from sagaproof._checks.rules.catalogue import Ruling, rulings_of
+from sagaproof._inference.recorded_rows import RecordedConsequences, shortest_plan
+from sagaproof._inference.recording import Recording, Run
+from sagaproof._inference.trials import TrialBuilder
+from sagaproof._model.finding import Finding, FindingKey
+from sagaproof._model.notice import Notice, incomplete, note
+from sagaproof._model.plan import Plan
+from sagaproof._model.script import OPAQUE
+from sagaproof._problems.cause import Cause
+from sagaproof._problems.diagnosis import names_money
+from sagaproof._search.campaign import Campaign
+from sagaproof._search.candidates import cells_of
+from sagaproof._search.collector import Collector, plan_size
+from sagaproof._search.consequences import Row
+from sagaproof._search.results import ResultStore, RunResult
+from sagaproof._search.settings import Settings
+from sagaproof._wire.declarations import ObservedService
+
+
+class Comparison:
+    """The verdicts of the rules on one action. With a `plan`, only those on its runs count."""
+
+    def __init__(
+        self,
+        recording: Recording,
+        services: Sequence[ObservedService],
+        settings: Settings,
+        plan: Plan | None = None,
+    ) -> None:
+        self.recording, self._settings, self._plan = recording, settings, plan
+        builder = TrialBuilder(recording, services, settings)
+        self._trials, self._runs = builder.trials(), builder.runs
+        rulings = [one for one in rulings_of(self._trials) if self._is_selected(self._runs[one.trial])]
+        self._rulings = sorted(rulings, key=_simplicity)
+
+    def _is_selected(self, run: Run) -> bool:
+        return self._plan in {None, run.history.plan, shortest_plan(run.history)}
+
+    @property
+    def has_runs(self) -> bool:
+        """Whether any run has a verdict."""
+        return any(map(self._is_selected, self._runs.values()))
+
+    @property
+    def is_enough(self) -> bool:
+        """Whether the recorded runs have all the faults that the settings or the plan ask for."""
+        settings, default = self._settings, Settings(level="basic")
+        asked = (settings.level, settings.kinds(), settings.durations, settings.coverage)
+        return self.has_runs and asked == (default.level, default.kinds(), default.durations, False)
+
+    @property
+    def problems(self) -> list[Ruling]:
+        """The simplest run of each problem at each place."""
+        simplest: dict[object, Ruling] = {}
+        for ruling in self._rulings:
+            if ruling.is_problem:
+                simplest.setdefault(_cause_of(ruling), ruling)
+        return list(simplest.values())
+
+    @property
+    def warnings(self) -> list[Ruling]:
+        """The simplest run of each warning about a step, unless the same mistake is a problem there."""
+        first: dict[object, Ruling] = {}
+        for ruling in (*self.problems, *self._rulings):
+            first.setdefault((ruling.rule.mistake, ruling.harm.step.name), ruling)
+        return [ruling for ruling in first.values() if not ruling.is_problem]
+
+    def examples(self) -> list[Run]:
+        """Return the runs that show the problems."""
+        return [self._runs[trial] for trial in dict.fromkeys(ruling.trial for ruling in self.problems)]
+
+    def ruled(self) -> frozenset[tuple[str, str]]:
+        """Return the `Subject.ruled` of a campaign that follows."""
+        ruled = set()
+        for trial in self._trials.faulted:
+            if trial.retries.copies:
+                ruled.add((Mistake.DUPLICATE_WRITE.value, trial.failed.name))
+            for step in trial.before if trial.error_path else ():
+                if step.state is State.UNDONE:
+                    ruled.add((Mistake.MISSING_COMPENSATION.value, step.name))
+        return frozenset(ruled)
+
+    def rows(self, *, with_warnings: bool) -> Iterator[Row]:
+        """Yield the row of each run that has one. A run with a warning always does."""
+        warnings = [
+            (self._runs[ruling.trial], warning_text(ruling)) for ruling in self.warnings if with_warnings
+        ]
+        for run in self.recording.faulted:
+            texts = tuple(text for shown_by, text in warnings if shown_by is run)
+            if run.history.is_aborted or (run.form and not texts):
+                continue
+            row = RecordedConsequences(run, self.recording.fault_free).row(is_required=bool(texts))
+            if row is not None:
+                yield row._replace(warnings=texts)
+
+    def campaign(self, name: str) -> Campaign:
+        """Return the recorded runs as a campaign without checks."""
+        recording, store = self.recording, ResultStore(OPAQUE)
+        collector = Collector(Campaign(name, self._settings, (OPAQUE.name,)))
+        collector.begin(())
+        collector.set_baseline(recording.fault_free.history)
+        runs = [run for run in self._runs.values() if self._is_selected(run) and not run.form]
+        for run in (recording.fault_free, *runs):
+            history = run.history
+            plan, cells = shortest_plan(history), cells_of(history)
+            result = RunResult(
+                plan, history.claim, {}, frozenset(), cells, (), inert=False, extension_count=0
+            )
+            collector.count_run(result)
+            collector.record(result, store)
+        collector.count_skipped(1, len(recording.skipped))
+        if not recording.skipped:
+            collector.exclude_untried("the action has neither a rollback nor a handler that depends on it")
+        collector.add(*recording.notices)
+        if self._plan is not None:
+            collector.count_replay(self._plan, (runs or [recording.fault_free])[0].history)
+        return collector.campaign
+
+    def add_to(self, campaign: Campaign) -> None:
+        """Add the problems to a finished campaign of the same action."""
+        collector = Collector(campaign)
+        violations = Counter(one.trial for one in self._rulings if one.is_problem)
+        for trial in violations:
+            collector.mark_violated(OPAQUE.name, shortest_plan(trial.history))
+        for ruling in self.problems:
+            finding = self._finding(ruling)
+            if self._settings.owns(OPAQUE.name, finding.plan):
+                collector.add_confirmed(_cause_of(ruling), finding)
+
+    def notices(self) -> Iterator[Notice]:
+        """Yield the warnings and the gaps for an explored test, which has a failure table of its own."""
+        recording = self.recording
+        yield from (note(warning_text(ruling)) for ruling in self.warnings)
+        yield from (notice for notice in recording.notices if notice.subject == "flaky findings")
+        if recording.skipped:
+            yield incomplete(f"the time ran out before {len(recording.skipped)} runs could be compared")
+        for error in filter(None, [recording.database_error, *recording.errors[:1]]):
+            yield incomplete(f"not all runs could be compared: {error}")
+
+    def _finding(self, ruling: Ruling) -> Finding:
+        rule, trial, harm = ruling
+        history = trial.history.bare()
+        history.plan, history.twin = shortest_plan(history), self.recording.fault_free.history
+        history.injected = dict(zip(history.plan, history.injected.values(), strict=True))
+        key = FindingKey(rule.slug, tuple(where for where, _ in cells_of(history)), history.claim)
+        calls = tuple(dict.fromkeys((harm.step.call.index, trial.failed.call.index)))
+        return Finding(key, history.plan, OPAQUE, harm.says, "", calls, history=history)
+
+    def guesses_behind(self, mistake: str) -> Iterator[str]:
+        """Yield what the first example of a problem assumes."""
+        for _, trial, harm in [one for one in self.problems if one.rule.mistake == mistake][:1]:
+            if harm.guess:
+                yield harm.guess
+            if trial.form:
+                yield f"{trial.failed.name} can raise {trial.form}, which a handler around it names"
+
+
+def warning_text(ruling: Ruling) -> str:
+    """Say what a rule has found, and why that is no problem."""
+    return f"{ruling.harm.says}; only a warning, because {ruling.harm.excuse} [{ruling.rule.slug}]"
+
+
+def _simplicity(ruling: Ruling) -> tuple[object, ...]:
+    return bool(ruling.trial.form), plan_size(shortest_plan(ruling.trial.history))
+
+
+def _cause_of(ruling: Ruling) -> Cause:
+    call = ruling.harm.step.call
+    name, site = call.operation.full, ruling.harm.place or call.first.site
+    return Cause(ruling.rule.mistake.value, name, site, name, has_amount=names_money(call.first.args))

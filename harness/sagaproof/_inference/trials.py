@@ -1,0 +1,295 @@
+"""Turn a recording into the evidence that the rules read."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from fnmatch import fnmatchcase
+
+from sagaproof._checks.fate.record import State
+from sagaproof._checks.rules.trial import (
+    Crash,
+    Frame,
+    Kind,
+    Outcome,
+    Reaction,
+    Rerun,
+    Retries,
+    Step,
+    Trial,
+    Trials,
+)
+from sagaproof._inference.outcomes import describe_result, guess_claim, has_failed, is_status
+from sagaproof._inference.reactions import Place, shows_failure
+from sagaproof._inference.recorded_rows import RecordedConsequences
+from sagaproof._inference.recording import ERROR_PAGE, Call, Recording, Run
+from sagaproof._inference.request_kinds import created_ids, key_of, kind_of, why_repeatable
+from sagaproof._inference.snapshots import changes, text_of
+from sagaproof._inference.undos import nouns_of, targets_of
+from sagaproof._inference.write_watcher import is_guessed_write
+from sagaproof._model import history as model
+from sagaproof._model.event import Responded
+from sagaproof._model.fault import Application
+from sagaproof._model.fault_table import FAULTS
+from sagaproof._model.field_paths import read_path
+from sagaproof._search.settings import Settings
+from sagaproof._wire.declarations import ObservedService, Write
+from sagaproof._wire.messages import header
+from sagaproof._wire.normalize import leaves, plain
+from sagaproof._words import is_message, verb_of
+
+
+class TrialBuilder:
+    """Reads the runs of a recording. The `services` and `settings` of a test correct what is guessed."""
+
+    def __init__(self, recording: Recording, services: Sequence[ObservedService], settings: Settings) -> None:
+        self._recording, self._usual = recording, recording.fault_free
+        self._services = {service.target: service for service in services}
+        self._settings = settings
+        self._claim = guess_claim(recording)
+        self.runs: dict[Trial, Run] = {}
+        """The run of each trial."""
+
+    def trials(self) -> Trials:
+        """Return the evidence of all runs with one fault."""
+        for run in self._recording.faulted:
+            if run.fault and not run.history.is_aborted and not self._is_excluded(run):
+                self.runs[self._trial(run)] = run
+        usual = self._usual
+        return Trials(
+            self._steps(usual, RecordedConsequences(usual, usual)),
+            list(self.runs),
+            succeeds=not has_failed(usual.returned, None),
+            says_success=any(map(is_status, usual.returned)),
+        )
+
+    def _is_excluded(self, run: Run) -> bool:
+        operation = run.history.plan[0].point.operation
+        return any(exclusion.covers(operation, run.fault) for exclusion in self._settings.exclude)
+
+    def _trial(self, run: Run) -> Trial:
+        consequences = RecordedConsequences(run, self._usual)
+        steps, fault = self._steps(run, consequences), FAULTS[run.fault]
+        failed = steps[consequences.failed[0].index]
+        doubts = (response.doubt for response in run.history.of(Responded))
+        claim, stored = self._claim, run.states - run.earlier_states
+        return Trial(
+            history=run.history,
+            fault=fault,
+            steps=steps,
+            failed=failed,
+            outcome=self._outcome(run),
+            result=describe_result(run.returned[0], self._usual.returned) if run.returned else "raises",
+            stored_success=claim.expression if claim is not None and claim.expression in stored else "",
+            reaction=self._reaction(run, failed),
+            retries=self._retries(run, failed),
+            rerun=self._rerun(run, consequences),
+            doubt=run.form.doubt if run.form else next(filter(None, doubts), ""),
+            form=run.form.kind.__name__ if run.form else "",
+            is_invented=self._is_invented(run),
+        )
+
+    def _is_invented(self, run: Run) -> bool:
+        if run.mocked_as == ("returns a value",):
+            return False  # the source of the real function has that value
+        has_json = FAULTS[run.fault].status is not None and run.fault != ERROR_PAGE
+        return has_json or bool(run.mocked_as or run.form)
+
+    # Calls ----------------------------------------------------------------------------------------------
+
+    def _steps(self, run: Run, consequences: RecordedConsequences) -> list[Step]:
+        requests = {call.event.call: call for call in run.calls if call.event is not None}
+        steps = []
+        for call in consequences.first.calls:
+            state = None
+            if any(effect in consequences.stays for effect in call.effects):
+                state = State.REMAINING
+            elif any(map(consequences.is_undone, call.effects)):
+                state = State.UNDONE
+            if call.index in requests:
+                steps.append(self._request_step(call, requests[call.index], state, consequences))
+            else:
+                steps.append(self._commit_step(call, state))
+        return steps
+
+    def _request_step(
+        self, call: model.Call, request: Call, state: State | None, consequences: RecordedConsequences
+    ) -> Step:
+        # A call that has failed has no response to show what it does.
+        alike = (one for one in self._usual.calls if one.endpoint == request.endpoint)
+        kind = kind_of(request if request.response else next(alike, request))
+        declared = self._declared(request)
+        if self._is_declared_read(request):
+            kind, state = Kind.READ, None
+        elif kind is Kind.CREATION and declared is not None and declared.upsert:
+            kind = Kind.UPDATE
+        name = call.operation.full
+        callers = (caller for caller in reversed(request.callers) if not caller.is_wrapper)
+        return Step(
+            call=call,
+            name=name if call.operation.writes else f"{call.operation.system} {request.route}",
+            kind=kind,
+            state=state,
+            is_usual=consequences.is_usual_request(request),
+            frames=tuple(Frame(f"{one.code.co_filename}:{one.line}", one.code) for one in callers),
+            nouns=frozenset(nouns_of(request.route)),
+            ids=frozenset(targets_of(request) if kind is Kind.REMOVAL else created_ids(request)),
+            sent=text_of({**request.fields, "": request.path}),
+            is_message=request.is_notification or is_message(request.path),
+            is_guess=is_guessed_write(request.request.target) and not verb_of(request.path),
+            is_optional=any(fnmatchcase(name, glob) for glob in self._settings.best_effort),
+            has_key=self._key(request) is not None,
+            keeps_state=consequences.keeps_state(request),
+        )
+
+    def _commit_step(self, call: model.Call, state: State | None) -> Step:
+        rows = [change for effect in call.effects for change in effect.changes]
+        # One `commit()` may store either a success or a failure, so only its rows can tell.
+        usual = (commit for commit in self._usual.commits if commit.site == call.first.site)
+        return Step(
+            call=call,
+            name=call.operation.full,
+            kind=Kind.COMMIT,
+            state=state,
+            is_usual=any(commit.args == call.first.args for commit in usual),
+            sent=text_of({"rows": [row.after for row in rows]}),
+            deleted=text_of({"rows": [row.before for row in rows if row.after is None]}),
+            keeps_state=True,
+        )
+
+    def _declared(self, call: Call) -> Write | None:
+        service = self._services.get(call.address)
+        writes = sorted(service.writes if service else (), key=lambda write: len(write.route.parameters))
+        method = call.request.target.method
+        return next((write for write in writes if write.route.match(method, call.path) is not None), None)
+
+    def _is_declared_read(self, call: Call) -> bool:
+        service, method = self._services.get(call.address), call.request.target.method
+        return service is not None and any(one.match(method, call.path) is not None for one in service.reads)
+
+    def _key(self, call: Call) -> object:
+        declared = self._declared(call)
+        name = None if declared is None else declared.key or self._services[call.address].key
+        if declared is not None and declared.key is False:
+            return None
+        if not isinstance(name, str):
+            return key_of(call)
+        return header(call.request.headers, name) or read_path(call.fields, name)
+
+    # The response to the failure ------------------------------------------------------------------------
+
+    def _outcome(self, run: Run) -> Outcome:
+        if run.denies_success or has_failed(run.returned, self._claim):
+            return Outcome.FAILURE
+        return Outcome.OTHER if changes(run.ending, self._recording.endings) else Outcome.SAME
+
+    def _reaction(self, run: Run, failed: Step) -> Reaction:
+        trace, usual, fault = run.trace, self._usual.trace, FAULTS[run.fault]
+        new_lines = trace.lines - usual.lines
+        said = [
+            statement
+            for statement in trace.statements[trace.since :]
+            if statement.place in new_lines or shows_failure(statement.text, fault)
+        ]
+        changed = changes(run.ending, self._recording.endings)
+        returned = "\n".join(text for path, text in changed.items() if path.startswith("result"))
+        # The error of an HTTP client has the URL of its call, which nobody reads as a record of an object.
+        raised = [error.text for error in run.history.ending.errors if error.call is None]
+        handlers = {trace.functions[place] for place in new_lines}
+        is_caught = bool(trace.exceptions - usual.exceptions)
+        return Reaction(
+            is_noticed=is_caught or bool(new_lines),
+            is_caught=is_caught,
+            handler=next((frame.place for frame in failed.frames if frame.function in handlers), ""),
+            is_logged=any(not one.receiver for one in said)
+            or len(run.history.logs) > len(self._usual.history.logs),
+            told=next((one.receiver for one in said if one.receiver), ""),
+            parser=trace.parser,
+            keeps_status=str(fault.status) in changed.values(),
+            returns_body=shows_failure(returned, fault),
+            known="\n".join([*(one.text for one in trace.statements), *raised, *run.stored]),
+            crash=self._crash(run, new_lines),
+        )
+
+    def _crash(self, run: Run, new_lines: Counter[Place]) -> Crash | None:
+        history = run.history
+        errors = [*history.ending.errors, *(error for record in history.logs for error in record.errors)]
+        seen = {error.type for error in errors}
+        # A web framework may turn the exception into a response, and log nothing.
+        is_hidden = run.ending.get("result.status") == "500" and not errors
+        for bug in reversed(run.trace.bugs):
+            if (bug.error not in seen and not is_hidden) or bug.place in self._usual.trace.exceptions:
+                continue
+            doubt = ""
+            if not bug.is_certain and not all(call.is_mocked for call in run.calls):
+                doubt = "it follows a call that the test does not mock"
+            elif bug.error in {"IndexError", "KeyError"} and bug.place in new_lines:
+                doubt = "the data of the test may be incomplete"
+            is_in_handler = bug.is_chained or bug.is_certain or bug.place in new_lines
+            place = f"{bug.place[0]}:{bug.place[1]}"
+            return Crash(bug.error, bug.text, place, is_in_handler, bug.is_certain, doubt)
+        return None
+
+    def _retries(self, run: Run, failed: Step) -> Retries:
+        first = run.failed_call
+        if first is None or not failed.is_write:
+            return Retries()
+        usual = sum(call.endpoint == first.endpoint for call in self._usual.calls)
+        attempts = [call for call in run.calls[run.failed_index :] if call.endpoint == first.endpoint]
+        earlier = sum(call.endpoint == first.endpoint for call in run.calls[: run.failed_index])
+        is_repeated = len(failed.call.arrivals) > 1 or earlier + len(attempts) > usual
+        if not is_repeated or len(attempts) < 2:
+            return Retries()
+        if FAULTS[run.fault].applied is Application.NO:
+            return Retries(emptied=_emptied_field(first, attempts[1]))
+        copies = [call for call in attempts if self._is_copy(call, first)]
+        if not copies or first.failure or first.request.target.method in {"PUT", "PATCH", "DELETE"}:
+            return Retries()
+        return Retries(1 + len(copies), self._why_harmless(run, failed, first))
+
+    def _is_copy(self, call: Call, first: Call) -> bool:
+        """Whether the application's own retry makes a service apply a request again."""
+        assert call.event is not None
+        assert first.event is not None
+        if call is first or call.event.retried_by == "sdk" or (call.keeps_state and call.failure):
+            return False
+        if self._key(first) is not None:
+            return self._key(call) != self._key(first) and call.callers == first.callers
+        return call.event.args == first.event.args
+
+    def _why_harmless(self, run: Run, failed: Step, first: Call) -> str:
+        declared = self._declared(first)
+        guarantees = (kind for glob, kind in self._settings.delivery if fnmatchcase(failed.name, glob))
+        if next(guarantees, "") == "at-least-once":
+            return "delivery= accepts that"
+        if declared is not None and declared.upsert:
+            return why_repeatable(first) or "it is taken to be idempotent"
+        following = run.calls[(run.failed_index or 0) + 1]
+        if following.address == first.address and not following.is_write and not following.keeps_state:
+            return "the code looks it up first, and the test's response to that is canned"
+        return why_repeatable(first)
+
+    def _rerun(self, run: Run, consequences: RecordedConsequences) -> Rerun | None:
+        again = run.again
+        if again is None or not consequences.can_judge_second_attempt():
+            return None
+        writes = [call for call in again.calls if call.is_write]
+        made = Counter(call.point.operation for call in writes if not call.failure)
+        refused = (call.point.operation for call in writes if call.failure and call.keeps_state)
+        outcome = Outcome.FAILURE if has_failed(again.returned, self._claim) else Outcome.SAME
+        if outcome is Outcome.SAME and self._usual.returned:
+            usual = self._usual.returned
+            if describe_result(again.returned[0], usual) != describe_result(usual[0], usual):
+                outcome = Outcome.OTHER
+        return Rerun(outcome, made, next(refused, ""))
+
+
+def _emptied_field(first: Call, retry: Call) -> str:
+    """Return the field that is empty in a retry, if that is all that it differs in."""
+    if first.callers[:1] != retry.callers[:1]:
+        return ""
+    before, after = (dict(leaves(plain(call.fields))) for call in (first, retry))
+    differing = [name for name in before if before[name] != after.get(name)]
+    if differing and not after:
+        return "body"
+    return differing[0] if differing and all(after.get(name) == "" for name in differing) else ""
