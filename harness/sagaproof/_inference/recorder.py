@@ -214,7 +214,7 @@ def _other_errors(run: Run, call: Call, fault_free: Run) -> Iterator[tuple[str, 
     for kind in run.passed_by[:_FORMS_MAX]:
         doubt = f"the call may never raise {kind.__name__}"
         if is_doubtful:
-            is_any_failure = meaning_of_error(kind.__name__) in {"general", "outage", "status"}
+            is_any_failure = meaning_of_error(kind.__name__) in {"general", "outage", "rejection", "status"}
             yield REJECTION, Form(kind, doubt="" if is_any_failure else doubt)
         if is_creation:
             yield "409", Form(kind, min(codes, key=lambda code: " " in code, default=""), doubt)

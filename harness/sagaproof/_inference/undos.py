@@ -80,7 +80,7 @@ def _removes_by_handle(call: Call, write: Call) -> bool:
     is_bare = (
         not call.request.target.method and not targets_of(call) and is_undo(call.route.rpartition(".")[2])
     )
-    is_same_kind = bool(nouns_of(call.route) & nouns_of(write.route))
+    is_same_kind = bool(nouns_of(f"{call.address} {call.route}") & nouns_of(write.route))
     return is_bare and is_same_kind and any(removals_of(write.route))
 
 
@@ -117,7 +117,11 @@ def reverses(call: Call, earlier: Mapping[int, Call], *, is_error_path: bool) ->
     This takes more than `guess_seen_undo`, since a comment on an object has its id too.
     """
     is_removal = is_undo(call.route)
-    candidates = {key: write for key, write in earlier.items() if write.address == call.address}
+    candidates = {
+        key: write
+        for key, write in earlier.items()
+        if write.address == call.address or _removes_by_handle(call, write)
+    }
     for key, write in reversed(candidates.items()):
         if write.route == call.route:
             if is_error_path and not is_removal and _overwrites(call, write):

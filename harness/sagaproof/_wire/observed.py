@@ -558,6 +558,8 @@ class ObservedSystem(System):
         try:
             found = reference_of(write, response, fields, is_aws=self.spec.is_aws)
         except Exception as error:
+            if write.ref is None and not write.undos:
+                return None  # nothing needs it, and the `id` of a model may raise until it is loaded
             problem = f"ref= of {write.route} raised {type(error).__name__}: {error}"
             raise self._error(problem, "It receives the decoded response.") from error
         if found is None and (write.ref is not None or first_link(write)):

@@ -147,9 +147,10 @@ def _weighed(ruling: Ruling, found: list[Ruling], trials: Trials) -> Ruling:
     crash = trial.reaction.crash
     if rule.mistake is Mistake.ORIGINAL_ERROR_LOST and crash is not None and crash.is_certain:
         return ruling  # the handler is broken, whatever leads to it
-    # The class does not matter if the rule also holds for each one that the handlers name.
+    # The class does not matter if the rule also holds for each fitting one that the handlers name.
     alike = [other for other in trials.failing(trial.failed) if other.fault == trial.fault]
     agreeing = {other.trial for other in found if other.rule is rule and other.is_problem}
-    if any(other.form for other in alike) and agreeing.issuperset(alike):
+    plausible = [other for other in alike if not (other.form and other.doubt)]
+    if any(other.form for other in alike) and agreeing.issuperset(plausible):
         return ruling
     return ruling._replace(harm=harm._replace(excuse=trial.doubt))

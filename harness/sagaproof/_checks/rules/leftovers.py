@@ -104,12 +104,21 @@ def skipped_undo(trial: Trial, trials: Trials) -> Iterator[Harm]:
         other = _undone_in(step, trials)
         if other is None or step.kind is Kind.COMMIT or _is_completed_by_rerun(step, trial):
             continue
+        if _is_held_back(trial, trials):
+            return
         says = (
             f"{step.name} stays if {failed.name} fails ({trial.fault.name}), although the code undoes it if "
             f"{other.failed.name} fails ({other.fault.name})"
         )
         yield Harm(step, says, _why_no_undo(step, trial, trials), ordering_place(step, failed))
         return
+
+
+def _is_held_back(trial: Trial, trials: Trials) -> bool:
+    """Whether the code treats a refused connection like a 5xx, after which a write may have been applied."""
+    if trial.fault.name != "refused" or not trial.failed.is_write:
+        return False
+    return not any(other.fault.name == "503" and other.error_path for other in trials.failing(trial.failed))
 
 
 def _is_completed_by_rerun(step: Step, trial: Trial) -> bool:
@@ -125,7 +134,7 @@ def _why_no_undo(step: Step, trial: Trial, trials: Trials) -> str:
         is_part = later.service == step.service and step.is_named_in(later.sent)
         if later.stays and not is_part and _undone_in(later, trials) is None:
             return f"{later.name} has succeeded, and may be the point of no return"
-    if any(step.is_named_in(one.sent) for one in trial.error_path):
+    if step.is_named_in("\n".join(one.sent for one in trial.error_path)):
         return "the error path passes its id on"
     return ""
 

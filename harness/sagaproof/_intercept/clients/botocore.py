@@ -64,7 +64,7 @@ CALL: ContextVar[ApiCall | None] = ContextVar("sagaproof_aws_call", default=None
 def install(_library: ModuleType, _stack: ExitStack) -> None:
     """Intercept every client."""
     require(BaseClient, "_make_api_call", "operation_name", "api_params")
-    require(Endpoint, "_do_get_response", "request", "operation_model", "context")
+    require(Endpoint, "_do_get_response", "request", "operation_model")
     PATCHES.wrap(BaseClient, "_make_api_call", _make_api_call)
     PATCHES.wrap(BaseClient, "_emit_api_params", _emit_api_params)
     PATCHES.wrap(Endpoint, "_do_get_response", _get_response)
@@ -95,12 +95,13 @@ def _is_default(retries: Mapping[str, Any]) -> bool:
 
 
 def _get_response(
-    original: Callable[..., Any], endpoint: Any, request: Any, operation_model: Any, context: Any
+    original: Callable[..., Any], endpoint: Any, request: Any, operation_model: Any, *context: Any
 ) -> tuple[Any, Exception | None]:
+    """Handle one attempt. Older versions of botocore pass no `context`."""
     target = target_of(operation_model)
     handler = handler_for(target, urlsplit(request.url).hostname or "")
     if handler is None:
-        return original(endpoint, request, operation_model, context)  # type: ignore[no-any-return]
+        return original(endpoint, request, operation_model, *context)  # type: ignore[no-any-return]
     body = request.body.read() if hasattr(request.body, "read") else None
 
     call = CALL.get()
@@ -111,7 +112,7 @@ def _get_response(
         attempt = copy.copy(request)
         attempt.headers = request.headers.copy()
         attempt.body = request.body if body is None else io.BytesIO(body)
-        received, error = original(endpoint, attempt, operation_model, context)
+        received, error = original(endpoint, attempt, operation_model, *context)
         if error is not None:
             raise error
         return response_of(*received)

@@ -127,18 +127,22 @@ def _of_any_mock(  # noqa: PLR0917
 ) -> HttpCall | None:
     """A Mock that replaces nothing known is an HTTP client if it gets a URL and returns a response."""
     is_known = unwrapped(origin.real) is not None or is_transport(module_name(origin.nearest))
+    returned = vars(mock).get("_mock_return_value") if is_mock(mock) else None
+    # The test has given the result a JSON body, so the first argument is relative to a base URL.
+    has_body = method.lower() != "get" and is_mock(returned) and not would_be_invented(returned, "json")
+    if has_body and "/" in url and "://" not in url:
+        url = "/" + url.lstrip("/")
     if is_known or not url.startswith(("/", "http://", "https://")) or _is_declared_method(origin):
         return None
     is_async = bool(caller.f_code.co_flags & inspect.CO_COROUTINE)
     names = ["httpx", "httpx2", "aiohttp", "requests"] if is_async else list(_LIBRARIES)
     packages = {name.partition(".")[0] for name in imports_of(str(caller.f_globals.get("__name__")))}
     imported = [name for name in names if name in packages and name in sys.modules]
-    returned = vars(mock).get("_mock_return_value") if is_mock(mock) else None
     has_response = not _OF_RESPONSE.isdisjoint(caller.f_code.co_names) or (
         is_mock(returned) and "status_code" in vars(returned)
     )
     if url.startswith("/"):
-        if not has_response:
+        if not has_response and not has_body:
             return None  # it may be the path of a file, or one that a wrapper takes
         url = f"https://{origin.service.replace('_', '-')}.invalid{url}"
     elif not imported and not has_response and (method.lower() == "get" or type(returned) in {dict, list}):
@@ -200,12 +204,12 @@ def response_of(result: object) -> Response:
     """Describe what a mock returned as a response. Nothing is called on a Mock, which would record it."""
     names = [name for name in ("status_code", "status") if not would_be_invented(result, name)]
     status = next((code for name in names if type(code := _read(result, name)) is int), 200)
-    decode = _read(result, "json")
+    decode = None if would_be_invented(result, "json") else _read(result, "json")
     if is_mock(decode):
         decoded = vars(decode).get("_mock_return_value") if decode.side_effect is None else None
         body = json.dumps(plain(decoded)) if isinstance(decoded, dict | list) and not is_mock(decoded) else ""
         return Response(status, body=body.encode(), returned=Returned(result))
-    content = _read(result, "content")
+    content = None if would_be_invented(result, "content") else _read(result, "content")
     return Response(status, body=content if type(content) is bytes else b"", returned=Returned(result))
 
 
