@@ -505,6 +505,11 @@ def is_undo(name: str) -> bool:
     return _has(name, " ".join(f"a?{verb}" for verb in f"{verbs} terminate destroy abort".split()))
 
 
+def completes_draft(operation: str) -> bool:
+    """Whether an operation is named like the last step for a draft, such as an unpaid invoice."""
+    return _has(operation.rpartition(".")[2], "confirm finalize pay")
+
+
 def is_relation(route: str) -> bool:
     """Whether a route adds something that an object has once, however often it is added."""
     kinds = "assignee follower label link member permission reaction reviewer role tag watcher"

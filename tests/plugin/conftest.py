@@ -79,7 +79,7 @@ _EXPLORED_TOTALS = (
 )
 _AUDIT_TOTALS = (
     r"^(?P<problems>\d+) problems?(?:, of which (?P<guessed>\d+) rests? on a guess)?"
-    r"(?:; (?P<known>\d+) more in the baseline)?"
+    r"(?:; (?P<known>\d+) more in the baseline)?(?:; (?P<warnings>\d+) warnings?)?"
     r"(?:; (?P<leftovers>\d+) failures? leaves? writes behind)?\n"
     r"(?P<sites>\d+) call sites? explored in (?P<runs>\d+) runs?, (?P<unexplored>\d+) not explored$"
 )

@@ -93,15 +93,15 @@ def test_code_that_checks_the_status_passes(example):
     ran.audited(problems=0, known=0, sites=1, unexplored=0)
 
 
-def test_an_unseen_undo_is_a_stated_guess_and_ranks_last(example):
+def test_a_problem_states_its_guess_and_ranks_last(example):
     ran = example({**NEWS, **DISKS}).run(*AUDIT).came_to(1, passed=2)
-    ran.audited(problems=2, guessed=1).prints_line("guess", "delete_disk", "create_disk")
+    ran.audited(problems=2, guessed=1).prints_line("guess", "cloud_client")
     assert ran.output.index("news.py:4") < ran.output.index(" disks.py:5")
 
 
 def test_a_draft_that_cannot_be_confirmed_may_stay(example):
     files = {name: text.replace("attach_disk", "confirm_disk") for name, text in DISKS.items()}
-    example(files).run(*AUDIT).came_to(0, passed=1).audited(sites=2)
+    example(files).run(*AUDIT).came_to(0, passed=1).audited(sites=2, warnings=1)
 
 
 def test_an_undo_that_is_called_is_no_problem(example):
@@ -110,9 +110,9 @@ def test_an_undo_that_is_called_is_no_problem(example):
 
 
 @pytest.mark.parametrize(
-    ("reaction", "status"), [('logging.getLogger("news").warning("not subscribed")', 0), ("pass", 1)]
+    ("reaction", "status"), [('return "not subscribed"', 0), ('logging.warning("no")', 1), ("pass", 1)]
 )
-def test_a_failure_that_is_survived_is_a_problem_unless_it_is_logged(example, reaction, status):
+def test_a_failure_of_the_only_write_has_to_change_the_result(example, reaction, status):
     news = f"""
         import logging
         import requests
@@ -294,8 +294,8 @@ def test_the_report_has_the_guesses_and_the_command_that_keeps_a_problem(example
     problems = [problem for scenario in scenarios for problem in scenario["problems"]]
     guesses = {problem["keep"]: " ".join(problem.get("guesses", ())) for problem in problems}
     assert guesses.pop("sagaproof init --from-test test_news.py::test_subscribe") == ""
-    undo = guesses.pop("sagaproof init --from-test test_disks.py::test_provision")
-    assert_message(undo, "delete_disk", "create_disk")
+    assumed = guesses.pop("sagaproof init --from-test test_disks.py::test_provision")
+    assert_message(assumed, "cloud_client", "ToolError")
     assert not guesses
 
 

@@ -13,9 +13,9 @@ from sagaproof._audit.summary import _condensed
 
 @pytest.mark.parametrize(
     ("result", "status"),
-    [("response.status_code", 0), ("[('order', response.text)]", 0), ("'order'", 1)],
+    [("response.status_code", 0), ("[('order', response.text)]", 1), ("'order'", 1)],
 )
-def test_a_failure_that_is_passed_on_in_the_result_is_reported(example, result, status):
+def test_a_status_that_is_passed_on_in_the_result_reports_the_failure(example, result, status):
     body = f"""
         def run():
             response = requests.post(f"{{URL}}/orders", timeout=5)
@@ -25,7 +25,7 @@ def test_a_failure_that_is_passed_on_in_the_result_is_reported(example, result, 
 
 
 @pytest.mark.parametrize(("argument", "status"), [("response.content", 0), ("b'<order/>'", 1)])
-def test_a_failed_response_that_a_mock_parses_is_not_judged(example, argument, status):
+def test_a_failed_response_that_a_mock_parses_is_a_warning(example, argument, status):
     body = f"""
         from xml.etree.ElementTree import fromstring
 
@@ -89,14 +89,14 @@ def test_raising_after_a_successful_retry_is_blamed_on_that_call(example):
     ran.prints_line("[", "shop.post_reports_close")
 
 
-def test_a_write_that_is_repeated_without_a_fault_is_listed_as_accepted(example):
+def test_a_write_that_is_repeated_without_a_fault_is_no_duplicate(example):
     body = """
         def run():
             for _ in range(2):
                 requests.post(f"{URL}/orders", timeout=5).raise_for_status()
     """
     ran = with_responses(example, body).run("--saga-audit", "-v").came_to(0, passed=1)
-    ran.prints_line("warning:", "shop.post_orders")
+    ran.audited(problems=0, warnings=0, sites=1)
 
 
 def test_a_later_exception_does_not_hide_that_a_failure_was_handled(example):
@@ -112,7 +112,7 @@ def test_a_later_exception_does_not_hide_that_a_failure_was_handled(example):
             except ValueError:
                 return
     """
-    with_responses(example, body).run(*AUDIT).came_to(0, passed=1).prints_line("1 accepted")
+    with_responses(example, body).run(*AUDIT).came_to(0, passed=1).audited(problems=0, sites=2)
 
 
 @pytest.mark.parametrize(
@@ -158,15 +158,15 @@ def test_a_retry_is_a_duplicate_only_if_it_creates_something(example, function, 
     """
     ran = with_responses(example, body, f"app.{function}()").run(*AUDIT).came_to(status, passed=1)
     if status == 0:
-        ran.audited(problems=0)
+        ran.audited(problems=0, warnings=1)
     elif status == 1:
         ran.says("[duplicate-write]")
     else:
         ran.prints_line("1 watched")
 
 
-@pytest.mark.parametrize(("comment", "status"), [("See {key}", 1), ("Done", 0)])
-def test_an_object_is_orphaned_if_storing_its_id_elsewhere_fails(example, comment, status):
+@pytest.mark.parametrize("comment", ["See {key}", "Done"])
+def test_an_object_is_orphaned_if_a_later_write_is_rejected(example, comment):
     body = f"""
         def run():
             response = requests.post(f"{{URL}}/issues", timeout=5)
@@ -177,8 +177,7 @@ def test_an_object_is_orphaned_if_storing_its_id_elsewhere_fails(example, commen
     project = with_responses(
         example, body, "post.return_value.json.return_value = {'key': 'A-17'}; app.run()"
     )
-    ran = project.run(*AUDIT).came_to(status, passed=1)
-    ran.says("[missing-compensation]" if status else "0 problems")
+    project.run(*AUDIT).came_to(1, passed=1).says("[missing-compensation]")
 
 
 # Databases ----------------------------------------------------------------------------------------------

@@ -64,7 +64,7 @@ def row_of(ran, fails, fault):
 
 
 def test_the_table_has_a_row_for_each_outcome_in_every_report(example):
-    ran = audit(example).came_to(0, passed=1).audited(problems=0, leftovers=5)
+    ran = audit(example).came_to(1, passed=1).audited(problems=1, leftovers=5)
     rejected, applied = ["422", "503"], ["500-applied", "lost"]
     assert [(row["fails"], row["faults"], row["state"], row["stays"]) for row in rows_of(ran)] == [
         (ORDERED, rejected, "clean", []),
@@ -84,9 +84,10 @@ def test_the_table_has_a_row_for_each_outcome_in_every_report(example):
 
 
 def test_the_summary_of_many_actions_fits_one_screen(example):
-    app = "".join(ORDER.replace("run()", f"run_{number}()") for number in range(4))
+    order = with_handler("logging.error(invoice)")
+    app = "".join(order.replace("run()", f"run_{number}()") for number in range(4))
     test = TEST.replace("app.run()", "; ".join(f"app.run_{number}()" for number in range(4)))
-    ran = project_of(example, app, test).run(*AUDIT).audited(problems=0, leftovers=20, sites=12)
+    ran = project_of(example, app, test).run(*AUDIT).audited(problems=0, leftovers=24, sites=12)
     assert len(ran.output.partition("sagaproof audit")[2].splitlines()) <= 24
 
 

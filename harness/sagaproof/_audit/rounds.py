@@ -35,6 +35,7 @@ class Rounds:
     ) -> None:
         self._sites, self._context = sites, context
         self._end = real_time.monotonic() + seconds
+        self._half = self._end - seconds / 2
         self._share = max(_SECONDS_OF_ONE_ACTION, seconds * _SHARE_OF_ONE_ACTION)
         self._results, self._on_progress = results, on_progress
         self._untried = {candidate.number: candidate for candidate in sites.candidates()}
@@ -79,16 +80,21 @@ class Rounds:
             else:
                 self._note(audited.states)
                 pending.append(audited)
+            # If this round takes all the time, what it has found would never get a verdict.
+            if real_time.monotonic() > self._half:
+                urgent = [one for one in pending if one.has_finding]
+                pending = [one for one in pending if not one.has_finding]
+                self._second_round(urgent, is_last=False)
         return pending
 
-    def _second_round(self, pending: list[AuditedAction]) -> None:
+    def _second_round(self, pending: list[AuditedAction], *, is_last: bool = True) -> None:
         pending.sort(key=lambda audited: audited.cost / (_WEIGHT_OF_SUSPECTS if audited.is_suspect else 1))
         pending.sort(key=lambda audited: not audited.has_finding)
         for audited in pending:
             if not self._has_time():
                 break
             self._on_progress(audited.result["name"])
-            audited.explore(self._end if audited is pending[-1] else self._deadline())
+            audited.explore(self._end if is_last and audited is pending[-1] else self._deadline())
             self._settle(audited, {SiteState.EXPLORED, SiteState.READ})
 
     def _chosen_actions(self) -> Iterator[tuple[AuditedAction, bool]]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from sagaproof._checks.fate.record import State
@@ -39,6 +38,9 @@ class Comparison:
         self.recording, self._settings, self._plan = recording, settings, plan
         builder = TrialBuilder(recording, services, settings)
         self._trials, self._runs = builder.trials(), builder.runs
+        self._unlinked = {
+            step.name for trial in self._trials.faulted for step in builder.unlinked_removals(trial)
+        }
         rulings = [one for one in rulings_of(self._trials) if self._is_selected(self._runs[one.trial])]
         self._rulings = sorted(rulings, key=_simplicity)
 
@@ -109,6 +111,7 @@ class Comparison:
         collector.begin(())
         collector.set_baseline(recording.fault_free.history)
         runs = [run for run in self._runs.values() if self._is_selected(run) and not run.form]
+        runs = [run for run in runs if len(run.history.plan) <= self._settings.faults]
         for run in (recording.fault_free, *runs):
             history = run.history
             plan, cells = shortest_plan(history), cells_of(history)
@@ -128,8 +131,10 @@ class Comparison:
     def add_to(self, campaign: Campaign) -> None:
         """Add the problems to a finished campaign of the same action."""
         collector = Collector(campaign)
-        violations = Counter(one.trial for one in self._rulings if one.is_problem)
-        for trial in violations:
+        for name in sorted(self._unlinked):
+            text = f"{name} follows a failure, but is linked to no write, so order and pivot are unchecked"
+            collector.add(Notice("unchecked", "clean-ups of unknown writes", text))
+        for trial in (one.trial for one in self._rulings if one.is_problem):
             collector.mark_violated(OPAQUE.name, shortest_plan(trial.history))
         for ruling in self.problems:
             finding = self._finding(ruling)
@@ -150,7 +155,8 @@ class Comparison:
         rule, trial, harm = ruling
         history = trial.history.bare()
         history.plan, history.twin = shortest_plan(history), self.recording.fault_free.history
-        history.injected = dict(zip(history.plan, history.injected.values(), strict=True))
+        hits = {injection.point: count for injection, count in history.injected.items()}
+        history.injected = {injection: hits[injection.point] for injection in history.plan}
         key = FindingKey(rule.slug, tuple(where for where, _ in cells_of(history)), history.claim)
         calls = tuple(dict.fromkeys((harm.step.call.index, trial.failed.call.index)))
         return Finding(key, history.plan, OPAQUE, harm.says, "", calls, history=history)

@@ -18,7 +18,7 @@ from sagaproof._model.claim import Ending
 from sagaproof._model.effect import Effect
 from sagaproof._model.fault_table import REDELIVERED
 from sagaproof._model.history import History
-from sagaproof._model.plan import Injection, Plan
+from sagaproof._model.plan import ALL, Injection, Plan
 from sagaproof._run.supervisor import REQUEST_END
 from sagaproof._search.consequences import Consequences, Row, SecondAttempt
 from sagaproof._wire.normalize import plain
@@ -28,8 +28,13 @@ SECOND_ATTEMPT: Final = Injection(REQUEST_END, REDELIVERED)
 
 
 def shortest_plan(history: History) -> Plan:
-    """Return the plan of a run without the durations of faults that were not retried."""
-    return Plan(one._replace(times=1) if history.injected[one] == 1 else one for one in history.plan)
+    """Return the plan of a run, with faults that last once or for all attempts if that gives the same run."""
+    injections = []
+    for injection in history.plan:
+        hits = history.injected[injection]
+        times = ALL if 1 < hits < injection.times else injection.times
+        injections.append(injection._replace(times=1 if hits == 1 else times))
+    return Plan(injections)
 
 
 class RecordedConsequences(Consequences):

@@ -141,11 +141,9 @@ class RecordedRuns:
         self._rewind()
         return self.host.driver.body(world)
 
-    def attempt(
-        self, injection: Injection, form: Form | None = None, *, fails_the_rest: bool = False
-    ) -> Iterator[Run]:
-        """Yield the run with a fault, unless it ends in an error."""
-        plan, history = Plan.of(injection), None
+    def attempt(self, plan: Plan, form: Form | None = None, *, fails_the_rest: bool = False) -> Iterator[Run]:
+        """Yield the run of a plan, unless it ends in an error."""
+        history = None
         self._services.form = form
         try:
             if fails_the_rest:
@@ -159,7 +157,7 @@ class RecordedRuns:
             # The second attempt may be to blame, and must not cost the first its result.
             self.repeat_actions(is_on=False)
             self._was_repeated = False
-            yield from self.attempt(injection, form, fails_the_rest=fails_the_rest)
+            yield from self.attempt(plan, form, fails_the_rest=fails_the_rest)
         elif history is not None:
             if self._was_repeated and history.ending.how == "hung":
                 self.repeat_actions(is_on=False)  # each of them could take the whole time limit
@@ -267,7 +265,8 @@ class _Host(HostedSaga):
             self._reactions.adopt_thread()
 
         failure = failure_of(partial(super().prepare, adopt))
-        if isinstance(failure, SagaproofError):
+        has_run_before = isinstance(self.runs, RepeatedTest)
+        if failure is not None and (isinstance(failure, SagaproofError) or not has_run_before):
             raise failure
         if failure is not None:
             raise not_repeatable(f"failed with {described(failure)}") from failure

@@ -86,7 +86,7 @@ class Recorder:
                 and also[0].point in points
                 and also[0].fault in COMPARED_FAULTS
             ):
-                recording.faulted.extend(runs.attempt(also[0]))
+                recording.faulted.extend(runs.attempt(also))
             if examples is not None:
                 _confirm(examples, recording, runs)
 
@@ -100,7 +100,9 @@ class Recorder:
             for write in writes:
                 call = next((call for call in calls if call.repeats(write)), None)
                 if call is not None and real_time.monotonic() < self._deadline:
-                    recording.faulted.extend(runs.attempt(Injection(call.point, REJECTION, ATTEMPTS)))
+                    recording.faulted.extend(
+                        runs.attempt(Plan.of(Injection(call.point, REJECTION, ATTEMPTS)))
+                    )
 
         return self._record(inject)
 
@@ -162,7 +164,7 @@ class Recorder:
 
         def attempt(injection: Injection, form: Form | None = None) -> None:
             if has_time():
-                recording.faulted.extend(runs.attempt(injection, form))
+                recording.faulted.extend(runs.attempt(Plan.of(injection), form))
             else:
                 recording.skipped.append(injection)
 
@@ -170,7 +172,7 @@ class Recorder:
             attempt(injection)
         for run in list(recording.faulted):
             if has_time() and _may_compensate(run):
-                recording.faulted.extend(runs.attempt(run.history.plan[0], fails_the_rest=True))
+                recording.faulted.extend(runs.attempt(run.history.plan, fails_the_rest=True))
         for run in list(recording.faulted):
             for injection, form in _follow_ups(run, recording.fault_free):
                 attempt(injection, form)
@@ -178,9 +180,10 @@ class Recorder:
 
 def _follow_ups(run: Run, fault_free: Run) -> Iterator[tuple[Injection, Form | None]]:
     call = run.failed_call
-    if call is None or not run.fault or not run.meets_handler:
+    if call is None or not run.fault:
         return
-    yield from ((injection, None) for injection in _variants_of(run, call))
+    if run.meets_handler:
+        yield from ((injection, None) for injection in _variants_of(run, call))
     for fault, form in _other_errors(run, call, fault_free):
         yield Injection(call.point, fault, ATTEMPTS), form
 
@@ -202,11 +205,17 @@ def _other_errors(run: Run, call: Call, fault_free: Run) -> Iterator[tuple[str, 
     if run.fault != REJECTION:
         return
     constants = _constants_of(run, call, fault_free)
-    statuses = {status for status in _STATUSES if status in constants}
+    statuses = set()
+    # A client that tells many statuses apart does so for all its calls, so the first read and write will do.
+    alike = (
+        one for one in run.calls if one.callers[:1] == call.callers[:1] and one.is_write == call.is_write
+    )
+    if next(alike) is call:
+        statuses = {status for status in _STATUSES if status in constants}
     is_creation = any(
         one.point == call.point and kind_of(one) is Kind.CREATION for one in fault_free.calls[:-1]
     )
-    if is_creation:
+    if is_creation and run.meets_handler:
         statuses.add(409)
     yield from ((str(status), None) for status in sorted(statuses))
     codes = sorted(one for one in constants if isinstance(one, str) and meaning_of_error(one) == "conflict")
@@ -245,7 +254,7 @@ def _confirm(examples: Callable[[Recording], list[Run]], recording: Recording, r
             if run.history in confirmed:
                 continue
             confirmed.add(run.history)
-            if [_course(again) for again in runs.attempt(run.history.plan[0], run.form)] != [_course(run)]:
+            if [_course(again) for again in runs.attempt(run.history.plan, run.form)] != [_course(run)]:
                 recording.faulted[:] = [other for other in recording.faulted if other is not run]
                 plan = shortest_plan(run.history)
                 text = f"flaky: {plan} did not reproduce. Look for state that outlives a run"

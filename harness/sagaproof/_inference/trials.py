@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from fnmatch import fnmatchcase
 
 from sagaproof._checks.fate.record import State
@@ -29,11 +30,13 @@ from sagaproof._inference.undos import nouns_of, targets_of
 from sagaproof._inference.write_watcher import is_guessed_write
 from sagaproof._model import history as model
 from sagaproof._model.event import Responded
-from sagaproof._model.fault import Application
+from sagaproof._model.fault import Application, Fault
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.field_paths import read_path
+from sagaproof._model.plan import Plan
 from sagaproof._search.settings import Settings
 from sagaproof._wire.declarations import ObservedService, Write
+from sagaproof._wire.endpoints import endpoints_of
 from sagaproof._wire.messages import header
 from sagaproof._wire.normalize import leaves, plain
 from sagaproof._words import is_message, verb_of
@@ -55,13 +58,53 @@ class TrialBuilder:
         for run in self._recording.faulted:
             if run.fault and not run.history.is_aborted and not self._is_excluded(run):
                 self.runs[self._trial(run)] = run
-        usual = self._usual
+        usual, faulted = self._usual, list(self.runs)
+        for run in self._recording.faulted:
+            if not run.fault and not run.history.is_aborted:
+                self.runs |= dict.fromkeys(self._clean_ups(run, faulted), run)
         return Trials(
             self._steps(usual, RecordedConsequences(usual, usual)),
-            list(self.runs),
+            faulted,
             succeeds=not has_failed(usual.returned, None),
             says_success=any(map(is_status, usual.returned)),
+            clean_ups=list(self.runs)[len(faulted) :],
         )
+
+    def unlinked_removals(self, trial: Trial) -> list[Step]:
+        """Return the removals of an error path that are no declared undo, and that the checks thus miss."""
+        undos = {
+            one.operation.full
+            for service in self._services.values()
+            for one in endpoints_of(service)
+            if one.undoes
+        }
+        removals = [step for step in trial.error_path if step.kind is Kind.REMOVAL and step.name not in undos]
+        return removals if any(step.state is not None for step in trial.before) else []
+
+    def _clean_ups(self, run: Run, faulted: list[Trial]) -> Iterator[Trial]:
+        """Compare a run in which the whole error path fails with the one in which it succeeds."""
+        consequences = RecordedConsequences(run, self._usual)
+        first = Plan(one for one in run.history.plan if one.point == consequences.failed[0].first.point)
+        trial = next((one for one in faulted if one.history.plan == first and not one.form), None)
+        if trial is None:
+            return
+        control, steps = self.runs[trial], self._steps(run, consequences)
+        removals = {step.name for step in self.unlinked_removals(trial)}
+        is_same = (
+            len(steps) == len(trial.steps)
+            and [one.type for one in run.history.ending.errors]
+            == [one.type for one in control.history.ending.errors]
+            and not changes(run.ending, [control.ending])
+        )
+        for step in [step for step in steps if step.name in removals and not step.call.ok][-1:]:
+            yield replace(
+                trial,
+                history=run.history,
+                steps=steps,
+                failed=step,
+                outcome=Outcome.SAME if is_same else Outcome.OTHER,
+                reaction=self._reaction(run, step, trial.fault, control),
+            )
 
     def _is_excluded(self, run: Run) -> bool:
         operation = run.history.plan[0].point.operation
@@ -73,15 +116,16 @@ class TrialBuilder:
         failed = steps[consequences.failed[0].index]
         doubts = (response.doubt for response in run.history.of(Responded))
         claim, stored = self._claim, run.states - run.earlier_states
+        result = describe_result(run.returned[0], self._usual.returned) if run.returned else "raises"
         return Trial(
             history=run.history,
             fault=fault,
             steps=steps,
             failed=failed,
             outcome=self._outcome(run),
-            result=describe_result(run.returned[0], self._usual.returned) if run.returned else "raises",
+            result=result if result.startswith(("returns", "raises")) else f"ends with {result}",
             stored_success=claim.expression if claim is not None and claim.expression in stored else "",
-            reaction=self._reaction(run, failed),
+            reaction=self._reaction(run, failed, fault, self._usual),
             retries=self._retries(run, failed),
             rerun=self._rerun(run, consequences),
             doubt=run.form.doubt if run.form else next(filter(None, doubts), ""),
@@ -183,13 +227,14 @@ class TrialBuilder:
             return Outcome.FAILURE
         return Outcome.OTHER if changes(run.ending, self._recording.endings) else Outcome.SAME
 
-    def _reaction(self, run: Run, failed: Step) -> Reaction:
-        trace, usual, fault = run.trace, self._usual.trace, FAULTS[run.fault]
+    def _reaction(self, run: Run, failed: Step, fault: Fault, control: Run) -> Reaction:
+        trace, usual = run.trace, control.trace
         new_lines = trace.lines - usual.lines
         said = [
             statement
             for statement in trace.statements[trace.since :]
-            if statement.place in new_lines or shows_failure(statement.text, fault)
+            if statement.place in new_lines
+            or (shows_failure(statement.text, fault) and statement not in usual.statements)
         ]
         changed = changes(run.ending, self._recording.endings)
         returned = "\n".join(text for path, text in changed.items() if path.startswith("result"))
@@ -202,7 +247,7 @@ class TrialBuilder:
             is_caught=is_caught,
             handler=next((frame.place for frame in failed.frames if frame.function in handlers), ""),
             is_logged=any(not one.receiver for one in said)
-            or len(run.history.logs) > len(self._usual.history.logs),
+            or len(run.history.logs) > len(control.history.logs),
             told=next((one.receiver for one in said if one.receiver), ""),
             parser=trace.parser,
             keeps_status=str(fault.status) in changed.values(),

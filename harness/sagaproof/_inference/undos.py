@@ -81,7 +81,8 @@ def _removes_by_handle(call: Call, write: Call) -> bool:
         not call.request.target.method and not targets_of(call) and is_undo(call.route.rpartition(".")[2])
     )
     is_same_kind = bool(nouns_of(f"{call.address} {call.route}") & nouns_of(write.route))
-    return is_bare and is_same_kind and any(removals_of(write.route))
+    is_on_result = call.address == write.address and call.route.startswith(f"{write.route}.")
+    return is_bare and (is_on_result or (is_same_kind and any(removals_of(write.route))))
 
 
 def _links(call: Call, earlier: Sequence[Call], service: ServiceGuess) -> Iterator[_Link]:
@@ -122,7 +123,9 @@ def reverses(call: Call, earlier: Mapping[int, Call], *, is_error_path: bool) ->
         for key, write in earlier.items()
         if write.address == call.address or _removes_by_handle(call, write)
     }
-    for key, write in reversed(candidates.items()):
+    # The creation of an object comes before its parts, which have its id too.
+    targets = targets_of(call)
+    for key, write in sorted(reversed(candidates.items()), key=lambda item: not new_ids(item[1]) & targets):
         if write.route == call.route:
             if is_error_path and not is_removal and _overwrites(call, write):
                 return [key]
@@ -130,7 +133,7 @@ def reverses(call: Call, earlier: Mapping[int, Call], *, is_error_path: bool) ->
         is_opposite = call.route in {*removals_of(write.route), *ends_of(write.route)}
         if not (is_removal or is_opposite) or is_undo(write.route):
             continue
-        ids, targets = new_ids(write), targets_of(call)
+        ids = new_ids(write)
         is_same_kind = nouns_of(call.route) <= nouns_of(write.route)
         if (ids & targets and (is_error_path or is_same_kind)) or _removes_by_handle(call, write):
             parts = (at for at, one in candidates.items() if _belongs_to(one, ids))

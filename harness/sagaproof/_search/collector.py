@@ -268,11 +268,10 @@ class Collector:
         campaign.checks.setdefault(found.check, CheckCount()).violated += 1
 
     def mark_violated(self, script: str, plan: Plan) -> None:
-        """Show in the cells of a plan with one fault that it has such a finding."""
-        [injection] = plan
+        """Show in the cells of a plan that it has such a finding."""
+        planned = {(injection.point.operation, injection.fault) for injection in plan}
         for (where, fault), cell in self.campaign.cells.items():
-            is_its_cell = (where.operation, fault) == (injection.point.operation, injection.fault)
-            if is_its_cell and cell.runs and not cell.violated:
+            if (where.operation, fault) in planned and cell.runs and not cell.violated:
                 cell.violated, cell.broke = 1, (script, plan)
 
     def exclude_untried(self, reason: str) -> None:

@@ -112,7 +112,15 @@ _RULES: Final = (
     ),
 )
 
-RULES: Final = {rule.slug: rule for rule in _RULES}
+_CLEAN_UP: Final = Rule(
+    "silent-clean-up",
+    handling.silent_clean_up,
+    Mistake.SILENT_COMPENSATION_FAILURE,
+    "the clean-up {} can fail unnoticed",
+    "Do not discard the error of {operations}: let it reach the caller, or log it.",
+)
+
+RULES: Final = {rule.slug: rule for rule in (*_RULES, _CLEAN_UP)}
 
 
 class Ruling(NamedTuple):
@@ -136,6 +144,8 @@ def rulings_of(trials: Trials) -> list[Ruling]:
         for rule in _RULES
         for harm in rule.find(trial, trials)
     ]
+    for trial in trials.clean_ups:
+        found += [Ruling(_CLEAN_UP, trial, harm) for harm in _CLEAN_UP.find(trial, trials)]
     return [_weighed(ruling, found, trials) for ruling in found]
 
 

@@ -73,7 +73,9 @@ def _why_checked(trial: Trial) -> str:
     if trial.reaction.parser:
         return f"{trial.reaction.parser} gets the response, and the real one may check it"
     for step in trial.after:
-        if not step.is_write and step.service == trial.failed.service and not step.keeps_state:
+        # Queries that share a route with the write, as in GraphQL, may be about anything.
+        is_read_back = step.service == trial.failed.service and step.name != trial.failed.name
+        if is_read_back and not step.is_write and not step.keeps_state:
             return f"{step.name} follows with a canned response, and the real one may show it"
     return "the response is logged" if trial.reaction.is_logged else ""
 
@@ -125,7 +127,7 @@ def uneven_tolerance(trial: Trial, trials: Trials) -> Iterator[Harm]:
     """Find a call whose error statuses the code gets over, while a refused connection ends the action."""
     failed = trial.failed
     if trial.fault.name != "refused" or (
-        trial.history.ending.how != "raised" and trial.result != "status 500"
+        trial.history.ending.how != "raised" and trial.result != "ends with status 500"
     ):
         return
     if trial.error_path or trial.reaction.crash is not None or not trials.succeeds:
@@ -167,3 +169,13 @@ def failed_read(trial: Trial, trials: Trials) -> Iterator[Harm]:
         says = f"{failed.name} fails, so {skipped.name} is left out, and the action {trial.result}"
         excuse = f"{skipped.name} may write to no other system" if skipped.is_guess else ""
         yield Harm(failed, says, excuse, reaction.handler)
+
+
+def silent_clean_up(trial: Trial, _trials: Trials) -> Iterator[Harm]:
+    """Find a removal in an error path whose own failure changes nothing that anyone can see."""
+    failed, reaction = trial.failed, trial.reaction
+    is_raised = any(error.call == failed.call.index for error in trial.history.ending.errors)
+    if trial.outcome is Outcome.SAME and not (
+        is_raised or reaction.is_logged or reaction.told or reaction.parser
+    ):
+        yield Harm(failed, f"the clean-up {failed.name} fails, and the action ends as if it had succeeded")

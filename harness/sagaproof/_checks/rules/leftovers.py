@@ -6,7 +6,8 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from sagaproof._checks.fate.record import State
-from sagaproof._checks.rules.trial import Harm, Kind, Outcome, Step, Trial, Trials, ordering_place
+from sagaproof._checks.rules.trial import Harm, Kind, Outcome, Rerun, Step, Trial, Trials, ordering_place
+from sagaproof._words import completes_draft
 
 
 def orphan(trial: Trial, trials: Trials) -> Iterator[Harm]:
@@ -78,9 +79,9 @@ def _why_no_orphan(step: Step, trial: Trial) -> str:
         return f"{trial.error_path[0].name} may deal with it"
     if _is_looked_up(step, trial):
         return "the code looks it up first, so a second attempt may find it"
-    if trial.failed.is_guess:
-        return f"{trial.failed.name} may reach no other system"
-    return ""
+    if trial.failed.service == step.service and completes_draft(trial.failed.name):
+        return f"{trial.failed.name} is named like the completion of a draft, which the service expects"
+    return f"{trial.failed.name} may reach no other system" if trial.failed.is_guess else ""
 
 
 def _undone_in(step: Step, trials: Trials) -> Trial | None:
@@ -156,21 +157,27 @@ def lost_work(trial: Trial, trials: Trials) -> Iterator[Harm]:
         return
     lost, cause = work[0].name, causes[-1]
     place = ordering_place(failed, cause)
+    second = f"succeeds without {lost}"
     if rerun.outcome is Outcome.FAILURE:
-        if rerun.refused:
-            says = f"after {failed.name} fails, a second attempt is stuck at {rerun.refused}"
-            yield Harm(failed, f"{says}, and never gets to {lost}", place=place)
-        return
-    says = f"{cause.name} stays when {failed.name} fails, and a second attempt succeeds without {lost}"
-    yield Harm(failed, says, _why_not_needed(trial), place)
+        if not rerun.refused and all(step.kind is not Kind.COMMIT for step in causes):
+            return  # nothing shows that it fails because of what is left
+        second = f"is stuck at {rerun.refused or 'its rows'} and never gets to {lost}"
+    says = f"{cause.name} stays when {failed.name} fails, and a second attempt {second}"
+    yield Harm(failed, says, _why_not_needed(trial, rerun, work), place)
 
 
-def _why_not_needed(trial: Trial) -> str:
+def _why_not_needed(trial: Trial, rerun: Rerun, work: list[Step]) -> str:
     if trial.failed.is_guess:
         return f"{trial.failed.name} may reach no other system"
-    if trial.outcome is not Outcome.FAILURE and trial.failed.is_message:
-        return "it is named like a message, and the code goes on without it"
-    return ""
+    if trial.outcome is not Outcome.FAILURE and (trial.goes_on or rerun.outcome is not Outcome.SAME):
+        return "the action goes on without it, and so nobody may try again"
+    if not all(step.is_message for step in work):
+        return ""
+    if rerun.outcome is not Outcome.SAME:
+        return "it is named like a message, and the second attempt is told that the rest is done"
+    return (
+        "" if trial.outcome is Outcome.FAILURE else "it is named like a message that the code can do without"
+    )
 
 
 def duplicate(trial: Trial, _trials: Trials) -> Iterator[Harm]:
@@ -205,6 +212,8 @@ def _not_replaced(trial: Trial) -> Iterator[Harm]:
     removal, excuse = writes[-1], ""
     if _reads_like(removal, trial.before):
         excuse = "the code reads the current state first, so a second attempt may restore it"
+    elif removal.ids and all(name in failed.sent for name in removal.ids):
+        excuse = "both have the same name, so the old one may have to go first"
     elif failed.is_message:
         excuse = f"{failed.name} is named like a message"
     says = f"{removal.name} has removed the old value when {failed.name} fails, so neither is left"
@@ -225,4 +234,7 @@ def _lost_record(trial: Trial) -> Iterator[Harm]:
 def emptied_retry(trial: Trial, _trials: Trials) -> Iterator[Harm]:
     """Find a retry that sends a stream which the first attempt has used up."""
     if field := trial.retries.emptied:
-        yield Harm(trial.failed, f"{trial.failed.name} is repeated, but this time its {field} is empty")
+        failed = trial.failed
+        # The function that sends the stream is the one to rewind it, whoever calls it again.
+        place = failed.frames[-1].place if failed.frames else ""
+        yield Harm(failed, f"{failed.name} is repeated, but this time its {field} is empty", place=place)

@@ -230,12 +230,15 @@ class Trials(NamedTuple):
     """The calls of an action's fault-free run, and its runs with one fault.
 
     It `succeeds` unless its test expects a failure, and `says_success` if its result is a status and no data.
+    In the `clean_ups`, a removal in the error path fails too. Each is compared with the run in which that
+    succeeds.
     """
 
     usual: Sequence[Step]
     faulted: Sequence[Trial]
     succeeds: bool
     says_success: bool
+    clean_ups: Sequence[Trial] = ()
 
     def failing(self, step: Step) -> list[Trial]:
         """Return the runs whose fault is at this call."""

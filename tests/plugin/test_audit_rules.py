@@ -1,0 +1,334 @@
+"""The rules that compare runs: each with a mistake, its fix, and the test that keeps it."""
+
+import json
+import re
+import textwrap
+
+import pytest
+from tests.plugin.audited import AUDIT, printed_command
+
+from sagaproof._checks.rules.catalogue import RULES
+
+HEAD = """
+import io, logging, requests
+from botocore.exceptions import ClientError
+
+class VendorError(Exception): ...
+class Taken(Exception): ...
+
+def ask(method, path, **body):
+    return requests.request(method, f"https://{path}", json=body, timeout=5)
+
+def send(method, path, **body):
+    response = ask(method, path, **body)
+    response.raise_for_status()
+    return response.json()
+
+def store(db, sql):
+    with db:
+        db.execute(sql)
+
+def run(client, db):
+"""
+TEST = """
+import sqlite3
+from unittest.mock import Mock
+import pytest, requests_mock
+import app
+
+@pytest.fixture
+def db():
+    db = sqlite3.connect(":memory:")
+    db.executescript("CREATE TABLE lockers (id PRIMARY KEY, done); INSERT INTO lockers VALUES ('lk_9', 0)")
+    yield db
+    db.close()
+
+def test_run(db):
+    with requests_mock.Mocker() as mocks:
+        mocks.register_uri(requests_mock.ANY, requests_mock.ANY, json={})
+        mocks.post("https://gym.test/lockers", status_code=201, json={"id": "lk_1"})
+        mocks.get("https://gym.test/members", json=["ada"])
+        app.run(Mock(), db)
+"""
+RENT = """
+locker = send("POST", "gym.test/lockers")["id"]
+try:
+    send("PUT", "doors.test/keys/ada", opens=f"hall-{locker}")
+except requests.RequestException:
+    HERE
+    raise
+"""
+DELETION = 'send("DELETE", f"gym.test/lockers/{locker}")'
+SWALLOW = """
+send("PUT", "doors.test/keys/ada")
+try:
+    send("POST", "gym.test/towels")
+except requests.RequestException:
+    HERE
+"""
+RETRY = """
+for attempt in range(2):
+    try:
+        return HERE
+    except OSError:
+        if attempt:
+            raise
+"""
+KEYED = 'requests.post("https://gym.test/lockers", headers={"Idempotency-Key": %s}, timeout=5)'
+MARK = 'store(db, "UPDATE lockers SET done = 1")'
+CLEAN = 'send("POST", "gym.test/cleanings")'
+
+# For each rule: the body of the action, and what stands for HERE in the wrong and in the right form.
+MISTAKES = {
+    "orphan": (RENT, "pass", DELETION),
+    "skipped-undo": (
+        RENT.replace("HERE", DELETION).replace("RequestException", "HERE"),
+        "HTTPError",
+        "RequestException",
+    ),
+    "uneven-tolerance": (
+        SWALLOW.replace("HERE", "logging.warning('none')").replace("RequestException", "HERE"),
+        "HTTPError",
+        "RequestException",
+    ),
+    "crashing-handler": (
+        f"try: {CLEAN}\nexcept OSError as error:\n    raise VendorError(HERE)",
+        "error.response.text",
+        "error",
+    ),
+    "unchecked-failure": ('HERE("POST", "gym.test/towels")', "ask", "send"),
+    "failure-as-data": ('return ask("POST", "gym.test/towels")HERE', ".json()", ""),
+    "false-success": (
+        f"try: {CLEAN}\nexcept OSError:\n    logging.exception('no')\n    HERE\nreturn 0",
+        "pass",
+        "return 1",
+    ),
+    "lost-work": (
+        'if db.execute("SELECT NOT done FROM lockers").fetchone()[0]:\n    HERE',
+        f"{MARK}; {CLEAN}",
+        f"{CLEAN}; {MARK}",
+    ),
+    "repeated-creation": (RETRY, KEYED % "str(attempt)", KEYED % "'rent-1'"),
+    "early-removal": (
+        "HERE",
+        "client.delete_pin('ada', 'old'); client.save_pin('ada', 'new')",
+        "client.save_pin('ada', 'new'); client.delete_pin('ada', 'old')",
+    ),
+    "emptied-retry": (
+        "photo = io.BytesIO(b'face')"
+        + RETRY.replace("HERE", 'requests.put("https://gym.test/photo", files={"f": HERE}, timeout=5)'),
+        "photo",
+        "photo.getvalue()",
+    ),
+    "failed-read": (
+        """
+try:
+    members = send("GET", "gym.test/members")
+except OSError:
+    logging.exception("no members")
+    HERE
+send("PUT" if "ada" in members else "DELETE", "doors.test/keys/ada")
+""",
+        "members = []",
+        "raise",
+    ),
+    "silent-clean-up": (
+        RENT.replace("HERE", "try: client.release_locker(locker)\n    except Exception: HERE"),
+        "pass",
+        "logging.exception('still rented')",
+    ),
+}
+
+
+def project_of(example, body, here=""):
+    body = textwrap.dedent(body).strip().replace("HERE", here)
+    return example({"app": HEAD + textwrap.indent(body, "    "), "test_app": TEST})
+
+
+def verdict(project, *arguments):
+    """Return the rules or checks behind the problems, and the rules behind the warnings."""
+    ran = project.run(*(arguments or AUDIT), "--saga-report=out")
+    [scenario] = json.loads(ran.text("out/report.json"))["scenarios"]
+    problems = [problem["example"]["check"] for problem in scenario["problems"]]
+    assert ran.result.ret == bool(problems), ran.output
+    warnings = (text for row in scenario["failures"] for text in row.get("warnings", ()))
+    return problems, sorted({re.search(r"\[([\w-]+)]$", text)[1] for text in warnings})
+
+
+@pytest.mark.parametrize("rule", RULES)
+def test_a_rule_reports_its_mistake_and_not_the_fix(example, rule):
+    body, wrong, right = MISTAKES[rule]
+    assert verdict(project_of(example, body, wrong))[0] == [rule]
+    assert verdict(project_of(example, body, right)) == ([], [])
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("rule", RULES)
+def test_the_replay_and_the_kept_test_show_the_same_problem(example, rule):
+    body, wrong, _ = MISTAKES[rule]
+    project = project_of(example, body, wrong)
+    ran = project.run(*AUDIT)
+    _, *plan = replay = printed_command(ran, "pytest")
+    assert verdict(project, *replay)[0] == [rule]
+    project.command(*printed_command(ran, "sagaproof"))
+    assert verdict(project, "test_app_saga_run.py")[0] == [rule]
+    assert verdict(project, "test_app_saga_run.py", *plan)[0] == [rule]
+
+
+@pytest.mark.parametrize(
+    "handler",
+    [
+        "logging.error('%s is unused', locker)",
+        "raise VendorError(locker)",
+        "return {'ok': False, 'locker': locker}",
+        'store(db, f"INSERT INTO lockers VALUES ({locker!r}, 0)")',
+    ],
+)
+def test_an_object_whose_id_is_known_is_no_orphan(example, handler):
+    body = f'{RENT}store(db, "DELETE FROM lockers")'
+    assert verdict(project_of(example, body, handler))[0] == []
+
+
+def test_a_log_record_without_the_id_does_not_excuse_an_orphan(example):
+    assert verdict(project_of(example, RENT, "logging.error('no key')"))[0] == ["orphan"]
+
+
+@pytest.mark.parametrize(
+    ("handler", "problems"),
+    [
+        ("except ClientError: raise", ["orphan"]),
+        ("except ClientError as e:\n    if e.response['Error']['Code'] != 'TeamExists': raise", []),
+        ("except client.exceptions.TeamExists: pass", []),
+    ],
+)
+def test_a_creation_that_survives_a_conflict_is_picked_up_again(example, handler, problems):
+    body = "try: client.create_team('red')\nHERE\nclient.add_player('red', 'ada')"
+    assert verdict(project_of(example, body, handler))[0] == problems
+
+
+@pytest.mark.parametrize(
+    ("handler", "problems"),
+    [
+        ("raise RuntimeError", ["orphan"]),
+        ("client.delete_team('red'); raise", []),
+        ("logging.error(mesage)", ["crashing-handler"]),
+    ],
+)
+def test_a_mock_also_raises_what_its_handler_names(example, handler, problems):
+    body = "client.create_team('red')\ntry: client.add_player('red', 'ada')\nexcept VendorError:\n    HERE"
+    assert verdict(project_of(example, body, handler))[0][-1:] == problems
+
+
+def test_a_status_that_the_code_compares_with_is_injected(example):
+    body = """
+        response = ask("POST", "gym.test/towels")
+        if response.status_code == 429:
+            time.sleep(1)
+        response.raise_for_status()
+    """
+    assert verdict(project_of(example, body))[0] == ["crashing-handler"]
+
+
+def test_a_handler_may_expect_the_error_fields_of_its_vendor(example):
+    body = (
+        f"try: {CLEAN}\nexcept requests.HTTPError as e:\n    raise VendorError(e.response.json()['faults'])"
+    )
+    assert verdict(project_of(example, body)) == ([], [])
+
+
+@pytest.mark.parametrize(
+    ("handler", "problems"),
+    [
+        ("towel = dict()  # see report()", ["false-success"]),
+        ("import time; time.sleep(1)", ["false-success"]),
+        ("print('no towel')", []),
+        ("logging.debug('no towel')", []),
+        ("client.has_towel = False", []),
+        ("return 'without towel'", []),
+    ],
+)
+def test_only_evidence_shows_that_a_failure_is_handled(example, handler, problems):
+    assert verdict(project_of(example, SWALLOW, handler))[0] == problems
+
+
+@pytest.mark.parametrize(
+    ("call", "is_problem"),
+    [
+        ('send("POST", "gym.test/mechanisms")', True),
+        ('send("POST", "gym.test/gift_labels", cents=90)', True),
+        ("client.start_transfer('ada', cents=90)", True),
+        ('send("POST", "gym.test/sms")', False),
+        ('send("POST", "gym.test/labels")', False),
+        ("client.start_sauna('ada')", False),
+    ],
+)
+def test_a_name_softens_a_duplicate_but_never_hides_it(example, call, is_problem):
+    found = ["repeated-creation"]
+    assert verdict(project_of(example, RETRY, call)) == ((found, []) if is_problem else ([], found))
+
+
+@pytest.mark.parametrize(("handler", "problems"), [("print('stays')", ["early-removal"]), ("raise", [])])
+def test_the_only_record_of_an_object_outlives_it(example, handler, problems):
+    body = """
+        try: send("DELETE", "gym.test/lockers/lk_9")
+        except OSError: HERE
+        store(db, "DELETE FROM lockers")
+    """
+    assert verdict(project_of(example, body, handler))[0] == problems
+
+
+def test_a_part_goes_away_with_its_object(example):
+    part = 'send("POST", f"gym.test/lockers/{locker}/shelves"); send("PUT"'
+    assert verdict(project_of(example, RENT.replace('send("PUT"', part), DELETION)) == ([], [])
+
+
+def test_a_rollback_may_wait_while_the_outcome_is_unknown(example):
+    handler = f"if getattr(e.response, 'status_code', 500) < 500: {DELETION}\n    logging.error(locker)"
+    assert verdict(project_of(example, RENT.replace("Exception:", "Exception as e:"), handler))[0] == []
+
+
+@pytest.mark.parametrize("ending", ["raise", "logging.warning('no locker')"])
+def test_a_failed_undo_is_checked_however_the_action_ends(example, ending):
+    body = RENT.replace("raise", ending)
+    problems, _ = verdict(project_of(example, body, f"try: {DELETION}\n    except OSError: pass"))
+    assert problems == ["no-silent-undo-failure"]
+
+
+KEPT = """
+from sagaproof import explore, observed, write
+import app
+from test_app import db, test_run as original
+
+GYM = observed("https://gym.test", writes=[write("POST /towels", WRITE)])
+DOORS = observed("https://doors.test", writes=[write("PUT /keys/ada")])
+test_run = explore(saga=app.run, systems=[GYM, DOORS], compare_runs=True, OPTION)(original)
+"""
+
+
+@pytest.mark.parametrize(
+    ("write", "option", "problems"),
+    [
+        ("", "", ["false-success"]),
+        ("", "best_effort=['gym.post_towels']", []),
+        ("name='lend'", "best_effort=['gym.lend']", []),
+        ("", "exclude={'gym.post_towels=*': 'later'}", []),
+    ],
+)
+def test_the_declarations_of_a_kept_test_apply_to_the_rules(example, write, option, problems):
+    project_of(example, SWALLOW, "pass")
+    project = example({"test_kept": KEPT.replace("WRITE", write).replace("OPTION", option)})
+    assert verdict(project, "test_kept.py")[0] == problems
+
+
+def test_above_basic_a_kept_test_has_to_declare_its_optional_steps(example):
+    project_of(example, SWALLOW + "return db.total_changes", "logging.warning('no towel')")
+    project = example({"test_kept": KEPT.replace("WRITE", "").replace("OPTION", "")})
+    assert verdict(project, "test_kept.py")[0] == []
+    project.run("test_kept.py", "--saga-level=standard").came_to(1, failed=1).says("[ignored-failure]")
+
+
+def test_the_rules_refuse_a_system_that_they_cannot_record(example):
+    project_of(example, SWALLOW, "raise")
+    kept = KEPT.replace("WRITE", "").replace("OPTION", "").replace("DOORS]", "DOORS, 'billing']")
+    ran = example({"test_kept": kept}).run("test_kept.py")
+    ran.came_to(1, failed=1).says("compare_runs=", "'billing'")
