@@ -169,7 +169,7 @@ def db(tmp_path):
 
 
 def test_a_failure_that_is_logged_still_has_its_row(example):
-    app = with_handler('logging.exception("no mail"); return')
+    app = with_handler('logging.exception("no mail"); return').replace("HTTPError", "RequestException")
     row = row_of(audit(example, app).came_to(0, passed=1), MAIL, "422")
     assert (row["stays"], row["missing"], row["is_logged"]) == ([ORDERED, INVOICE], [MAIL], True)
 

@@ -64,10 +64,13 @@ class RecordedConsequences(Consequences):
     def is_usual_request(self, call: Call) -> bool:
         """Whether the fault-free run makes a request from the same lines, or with the same arguments."""
         assert call.event is not None
-        alike = (one for one in self._fault_free.calls if one.endpoint == call.endpoint)
-        return any(
-            one.callers == call.callers or (one.event and one.event.args == call.event.args) for one in alike
-        )
+        alike = [one for one in self._fault_free.calls if one.endpoint == call.endpoint]
+        if any(one.callers == call.callers for one in alike):
+            return True
+        # An update from other lines may restore a value that a step sets too.
+        if call.is_update and len(alike) > 1 and call.point.attempt == 1:
+            return False
+        return any(one.event and one.event.args == call.event.args for one in alike)
 
     def is_creation(self, effect: Effect) -> bool:
         """Whether a write without a key has returned the id of a new object."""

@@ -182,7 +182,7 @@ class TrialBuilder:
             is_message=request.is_notification or is_message(request.path),
             is_guess=is_guessed_write(request.request.target) and not verb_of(request.path),
             is_optional=any(fnmatchcase(name, glob) for glob in self._settings.best_effort),
-            has_key=self._key(request) is not None,
+            key=self._key(request),
             keeps_state=consequences.keeps_state(request),
         )
 
@@ -326,7 +326,7 @@ class TrialBuilder:
             usual = self._usual.returned
             if describe_result(again.returned[0], usual) != describe_result(usual[0], usual):
                 outcome = Outcome.OTHER
-        return Rerun(outcome, made, next(refused, ""))
+        return Rerun(outcome, made, list(map(self._key, writes)), next(refused, ""))
 
 
 def _emptied_field(first: Call, retry: Call) -> str:

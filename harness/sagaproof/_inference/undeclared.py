@@ -29,7 +29,7 @@ from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._model.event import Called
 from sagaproof._model.history import History
 from sagaproof._model.operation import Operation
-from sagaproof._wire.declarations import ObservedService, observed, write
+from sagaproof._wire.declarations import ObservedService, Write, observed, write
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.messages import MAIL_SEND, SMTP, Effect, Request, Response, Target
 from sagaproof._wire.normalize import leaves, plain
@@ -91,6 +91,14 @@ class _Service(ObservedSystem):
 
         noting = delivery.request._replace(request=request._replace(send=send))
         return super()._execute(known, delivery._replace(request=noting))
+
+    def _row_to_replace(self, write: Write, row: Mapping[str, Any], *, is_ref_identity: bool) -> str | None:
+        """An update that returns to an earlier value is an effect, unlike a repetition of the latest."""
+        rows = [(key, one) for key, one in self.effects.rows.items() if one["operation"] == row["operation"]]
+        key = super()._row_to_replace(write, row, is_ref_identity=is_ref_identity)
+        if key is None or write.route.method != "PUT":
+            return key
+        return rows[-1][0] if rows[-1][1]["arguments"] == row["arguments"] else None
 
     def _without_mock(self, _operation: Operation, _target: Target) -> Response:
         return CANNED

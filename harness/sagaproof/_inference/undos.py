@@ -10,6 +10,7 @@ from urllib.parse import unquote
 from sagaproof._inference.guesses import ServiceGuess, WriteGuess
 from sagaproof._inference.recording import Call
 from sagaproof._inference.write_watcher import is_secret, safe_route
+from sagaproof._model.matching import without_numbers
 from sagaproof._problems.diagnosis import names_money
 from sagaproof._wire.declarations import Route
 from sagaproof._wire.messages import header
@@ -85,6 +86,17 @@ def _removes_by_handle(call: Call, write: Call) -> bool:
     return is_bare and (is_on_result or (is_same_kind and any(removals_of(write.route))))
 
 
+def _has_stray_id(call: Call, write: Call, earlier: Sequence[Call]) -> bool:
+    """Whether a request would undo a creation, but for an id that no earlier call has taken or returned."""
+    named = list((Route.parse(call.route).match(call.request.target.method, call.path) or {}).values())
+    collection = nouns_of(write.route.rstrip("/").rpartition("/")[2])
+    if not named or not is_undo(call.route) or not collection & nouns_of(call.route):
+        return False
+    own = dict(returned_values(write)).get("id")
+    known = {value for one in earlier for _, value in (*returned_values(one), *sent_values(one, one.route))}
+    return own is not None and named[-1] not in known and without_numbers(named[-1]) == without_numbers(own)
+
+
 def _links(call: Call, earlier: Sequence[Call], service: ServiceGuess) -> Iterator[_Link]:
     """Yield the ways in which a call names an object of an earlier write."""
     method, own_route = call.request.target.method, call.route
@@ -98,6 +110,8 @@ def _links(call: Call, earlier: Sequence[Call], service: ServiceGuess) -> Iterat
         if is_opposite or _removes_by_handle(call, write):
             # The result of a Mock often has no id to follow, but the names say enough.
             yield _Link((False, shared_words, False, True, index), route, None, Undo(own_route, None, ""))
+        if _has_stray_id(call, write, earlier):
+            yield _Link((False, shared_words, False, False, index), route, "id", Undo(own_route, None, ""))
         sent = sent_values(write, route)
         new = [(path, value) for path, value in returned_values(write) if value not in dict(sent).values()]
         for path, value in [*new, *sent]:
@@ -106,7 +120,9 @@ def _links(call: Call, earlier: Sequence[Call], service: ServiceGuess) -> Iterat
                 continue
             is_new = (path, value) in new
             is_id = path in {".", "Location"} or may_hold_id(path)
-            if (is_new and is_id) or (is_named_as_undo and (is_id or not undo.by)):
+            # An id deep inside a body is part of a report.
+            is_its_object = is_new and is_id and (undo.by or "").count(".") <= 1
+            if is_its_object or (is_named_as_undo and (is_id or not undo.by)):
                 safe = safe_route(method, call.path, (value,))
                 rank = (is_new and is_id, shared_words, is_id, not undo.by, index)
                 yield _Link(rank, route, path, undo._replace(route=safe))
@@ -125,7 +141,7 @@ def reverses(call: Call, earlier: Mapping[int, Call], *, is_error_path: bool) ->
     }
     # The creation of an object comes before its parts, which have its id too.
     targets = targets_of(call)
-    for key, write in sorted(reversed(candidates.items()), key=lambda item: not new_ids(item[1]) & targets):
+    for key, write in sorted(candidates.items(), key=lambda item: (not new_ids(item[1]) & targets, -item[0])):
         if write.route == call.route:
             if is_error_path and not is_removal and _overwrites(call, write):
                 return [key]

@@ -58,9 +58,11 @@ def _is_picked_up(step: Step, trial: Trial, trials: Trials) -> bool:
     rerun = trial.rerun
     if rerun is not None and rerun.outcome is not Outcome.FAILURE and not rerun.writes[step.name]:
         return True
+    if step.key is not None and (rerun is None or step.key in rerun.keys):
+        return True
     # A canned mock cannot say that the object exists, but a run in which the creation conflicts does.
     conflicts = [other for other in trials.failing(step) if other.fault.status == 409]
-    return step.has_key or any(other.goes_on or _reads_like(step, other.after) for other in conflicts)
+    return any(other.goes_on or _reads_like(step, other.after) for other in conflicts)
 
 
 def _reads_like(step: Step, others: Sequence[Step]) -> bool:
@@ -185,7 +187,7 @@ def duplicate(trial: Trial, _trials: Trials) -> Iterator[Harm]:
     failed, retries = trial.failed, trial.retries
     if retries.copies < 2:
         return
-    key = "with another idempotency key" if failed.has_key else "without an idempotency key"
+    key = "with another idempotency key" if failed.key else "without an idempotency key"
     says = f"{failed.name} was applied although it failed, and the code sent it again {key}"
     yield Harm(
         failed, says, retries.excuse, guess=f"the real service applies {failed.name} again if it is repeated"

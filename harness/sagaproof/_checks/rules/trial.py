@@ -50,7 +50,7 @@ class Step:
         is_message: Whether it is named like a message to a person or a queue.
         is_guess: Whether nothing but a guess says that it writes to another system.
         is_optional: Whether the test lists it in `best_effort=`.
-        has_key: Whether it has an idempotency key.
+        key: Its idempotency key, if it has one.
         keeps_state: Whether its backend remembers it, so that a second attempt can meet it.
     """
 
@@ -67,7 +67,7 @@ class Step:
     is_message: bool = False
     is_guess: bool = False
     is_optional: bool = False
-    has_key: bool = False
+    key: object = None
     keeps_state: bool = False
 
     @property
@@ -154,10 +154,11 @@ class Retries(NamedTuple):
 
 
 class Rerun(NamedTuple):
-    """A second attempt at the action: the writes that it makes, and one that a service refuses by itself."""
+    """A second attempt at the action: its writes, their keys, and one that a service refuses by itself."""
 
     outcome: Outcome
     writes: Counter[str]
+    keys: Sequence[object]
     refused: str
 
 
