@@ -64,6 +64,7 @@ nav:
       - Overview: README.md
       - Tutorial: tutorial.md
       - 1. Audit a repository: reference/audit.md
+      - The audit's rules: reference/rules.md
       - The failure table: reference/failure-table.md
       - 2. Keep a test: guides/existing-tests.md
       - 3. Fix a problem: reference/problems.md

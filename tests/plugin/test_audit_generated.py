@@ -32,6 +32,8 @@ def files_of(saga):
     test = re.sub(r"(?s)SYSTEMS = .*(?=def test_saga)", "", test)
     # Without a declaration, only its name can show that an argument is an idempotency key.
     app = app.replace('fields["key"]', 'fields["idempotency_key"]')
+    # The reads of a Mock are seen only if it is known to be a client, and a restore may depend on one.
+    app = app.replace("endpoint", "client")
     return app, "from orders import *\n" + test.replace("key=None", "idempotency_key=None")
 
 

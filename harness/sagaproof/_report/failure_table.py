@@ -71,7 +71,12 @@ class Cells(NamedTuple):
 
 
 def cells_of(row: FailurePart) -> Cells:
-    """Put a row into words."""
+    """Put a row into words for a table, which has no column for warnings."""
+    cells = _cells(row)
+    return cells._replace(caller=". Warning: ".join([cells.caller, *row.warnings]))
+
+
+def _cells(row: FailurePart) -> Cells:
     script = "" if row.script == OPAQUE.name else f" in script {one_line(row.script)}"
     caller = f"{row.caller} {' or '.join(row.errors)}".rstrip()
     if row.is_logged:
@@ -116,7 +121,7 @@ def _second_text(row: FailurePart) -> str:
 
 def row_lines(row: FailurePart) -> list[str]:
     """Render a row for the terminal."""
-    cells = cells_of(row)
+    cells = _cells(row)
     action = f"{row.action}: " if row.action else ""
     site = f" at {row.site}" if row.site else ""
     return [
