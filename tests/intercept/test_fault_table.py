@@ -415,7 +415,7 @@ def test_cookies_of_an_observed_service_reach_the_client(server, make):
         "urllib3.HTTPConnectionPool._make_request",
         "urllib3.HTTPSConnectionPool._prepare_proxy",
         "botocore.endpoint.Endpoint._do_get_response",
-        "aiohttp.payload.Payload.as_bytes",
+        "aiohttp.BaseConnector.connect",
     ],
 )
 def test_a_private_method_that_has_moved_is_an_error(monkeypatch, seam):

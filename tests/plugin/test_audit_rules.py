@@ -112,7 +112,7 @@ MISTAKES = {
     "early-removal": (
         "HERE",
         "client.delete_pin('ada', 'old'); client.save_pin('ada', 'new')",
-        "client.save_pin('ada', 'new'); client.delete_pin('ada', 'old')",
+        "client.save_pin('ada', 'new'); client.delete_pin('ada', 'older')",
     ),
     "emptied-retry": (
         "photo = io.BytesIO(b'face')"

@@ -99,8 +99,8 @@ def test_another_test_shows_the_form_and_the_replay_has_it_too(project, other):
     assert replay.text("main.txt") == LINES[other]
 
 
-def test_without_evidence_the_handler_is_a_gap_and_no_problem(project):
-    project.run(*AUDIT, "test_app.py").came_to(0, passed=1).says("assumed failures")
+def test_without_evidence_a_class_that_the_handler_names_is_a_stated_guess(project):
+    project.run(*AUDIT, "test_app.py").came_to(1, passed=1).says("assumed failures", "can raise CrmError")
 
 
 def test_a_replay_forgets_a_real_run_once_the_function_has_changed(project):

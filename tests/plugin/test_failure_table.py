@@ -84,10 +84,10 @@ def test_the_table_has_a_row_for_each_outcome_in_every_report(example):
 
 
 def test_the_summary_of_many_actions_fits_one_screen(example):
-    order = with_handler("logging.error(invoice)")
+    order = with_handler("logging.error(invoice)").replace("HTTPError", "RequestException")
     app = "".join(order.replace("run()", f"run_{number}()") for number in range(4))
     test = TEST.replace("app.run()", "; ".join(f"app.run_{number}()" for number in range(4)))
-    ran = project_of(example, app, test).run(*AUDIT).audited(problems=0, leftovers=24, sites=12)
+    ran = project_of(example, app, test).run(*AUDIT).audited(problems=0, leftovers=20, sites=12)
     assert len(ran.output.partition("sagaproof audit")[2].splitlines()) <= 24
 
 

@@ -64,7 +64,13 @@ def supply_mocked_classes(caller: FrameType | None) -> None:
                 continue
             if is_mock(member := getattr(owner, node.attr, None)):
                 real = error_classes(origin_of(member, frame).real)
-                setattr(owner, node.attr, real[0] if real else type(node.attr, (Exception,), {}))
+                setattr(owner, node.attr, real[0] if real else _class_named(node.attr))
+
+
+@lru_cache(maxsize=1024)
+def _class_named(name: str) -> type[Exception]:
+    """Return the same class in every run, although each run may have new mocks."""
+    return type(name, (Exception,), {})
 
 
 def _through_mocks(node: ast.expr, names: Mapping[str, object]) -> object:
