@@ -67,7 +67,20 @@ def find_actions(
             "the writes are made in no function that can be imported",
             advice="Move the code that makes them into a module-level function or a method.",
         )
+    if watcher.has_random_data and any(isinstance(action.entry, Route) for action in actions):
+        others = _actions_of(_watch(test, functions, is_seeded=False).external_writes, loaded)
+        if len(others) == len(actions):
+            actions = list(map(_with_parameters, actions, others))
     return [replace(action, may_commit=watcher.has_committed) for action in _labelled(actions)]
+
+
+def _with_parameters(action: Action, other: Action) -> Action:
+    """Put a parameter into a route wherever a run with other random data has another word, such as a slug."""
+    own, others = action.name.split("/"), other.name.split("/")
+    if not isinstance(action.entry, Route) or len(own) != len(others):
+        return action
+    route = "/".join(word if word == others[at] else f"{{name_{at}}}" for at, word in enumerate(own))
+    return replace(action, value=route, entry=Route.parse(route), name=route)
 
 
 def select_action(actions: Sequence[Action], label: str) -> Action:
@@ -109,6 +122,7 @@ def _watch(test: RepeatedTest, counted: Iterable[FunctionType], *, is_seeded: bo
         )
     if isinstance(failure, SagaproofError):
         raise failure
+    watcher.has_random_data = bool(data.draws) or not is_seeded
     if data.draws and (failure is not None or not watcher.external_writes):
         return _watch(test, counted, is_seeded=False)
     if isinstance(failure, pytest.skip.Exception):

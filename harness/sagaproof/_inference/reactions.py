@@ -19,7 +19,7 @@ from sagaproof._intercept.function_calls import calling_frame
 from sagaproof._intercept.mocks.source_calls import call_at
 from sagaproof._intercept.mocks.transports import is_transport
 from sagaproof._model.fault import ERROR_PAGE, Fault
-from sagaproof._sandbox.call_sites import is_in_foreign_module, is_of_user
+from sagaproof._sandbox.call_sites import frames_of, is_in_foreign_module, is_of_user
 from sagaproof._sandbox.patching import Patches
 from sagaproof._wire.normalize import is_mock
 
@@ -57,9 +57,9 @@ class Statement(NamedTuple):
 
 
 class Bug(NamedTuple):
-    """An exception that no `raise` of the application has asked for.
+    """A programming error of the application.
 
-    It `is_chained` if another was being handled, and `is_certain` if no value could have prevented it.
+    It `is_chained` if another was being handled, and `is_certain` if no form of the failure avoids it.
     """
 
     error: str
@@ -194,8 +194,11 @@ class Reactions:
             _, error, entry = argument
             trace.exceptions[place] += 1
             trace.may_catch |= bool(code.co_exceptiontable)
-            if self.fault is not None and error is not self._last_error and _is_bug(error, entry):
-                trace.bugs.append(_bug(error, place))
+            if self.fault is not None and error is not self._last_error:
+                if _is_bug(error, entry):
+                    trace.bugs.append(_bug(error, place))
+                elif (handler := _misusing_handler(error, entry)) is not None:
+                    trace.bugs.append(_bug(error, handler)._replace(is_certain=True))
             self._last_error = error
         return self._tracer
 
@@ -210,6 +213,27 @@ def _is_bug(error: BaseException, entry: TracebackType | None) -> bool:
     is_mocked = re.search(r"Mock|SimpleNamespace|<lambda>|<locals>|catching classes|isinstance\(", text)
     # What a library raises inside may be due to the test's settings or data.
     return not is_mocked and (entry.tb_next is None or type(error) is TypeError)
+
+
+def _misusing_handler(error: BaseException, entry: TracebackType) -> Place | None:
+    """Return the line of a handler whose call the application rejects, as with `raise ValueError`.
+
+    A helper that is given the failure raises on the handler's behalf, and does not count.
+    """
+    handled = error.__context__
+    if type(error) not in {ValueError, *_BUGS} or handled is None or handled.__traceback__ is None:
+        return None
+    if error.__suppress_context__ or entry.tb_frame.f_code.co_code[entry.tb_lasti] != _RAISE:
+        return None
+    handler = handled.__traceback__.tb_frame
+    if handler is entry.tb_frame or handler not in frames_of(entry.tb_frame):
+        return None
+    call = call_at(handler.f_code.co_filename, handler.f_code, handler.f_lasti)
+    given = [handler.f_locals.get(steps[0]) for steps in call.passed if steps]
+    response = vars(handled).get("response", handled)
+    if not call.is_discarded or any(one is handled or one is response for one in given):
+        return None
+    return None if str(handled) in str(error) else (handler.f_code.co_filename, handler.f_lineno)
 
 
 def _bug(error: BaseException, place: Place) -> Bug:

@@ -241,7 +241,11 @@ class TrialBuilder:
         # The error of an HTTP client has the URL of its call, which nobody reads as a record of an object.
         raised = [error.text for error in run.history.ending.errors if error.call is None]
         handlers = {trace.functions[place] for place in new_lines}
-        is_caught = bool(trace.exceptions - usual.exceptions)
+        # The test may have a failure of its own at this call, which runs the same handler.
+        raising = {f"{file}:{line}" for file, line in trace.exceptions}
+        is_caught = bool(trace.exceptions - usual.exceptions) or any(
+            one.place in raising for one in failed.frames[-1:]
+        )
         return Reaction(
             is_noticed=is_caught or bool(new_lines),
             is_caught=is_caught,

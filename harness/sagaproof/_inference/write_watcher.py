@@ -173,6 +173,8 @@ class WriteWatcher:
         self._thread = threading.get_ident()
         self._request: ClientRequest | None = None
         self._targets: dict[int, Target] = {}
+        self.has_random_data = False
+        """Whether the test has drawn from a random generator, if whoever runs it knows."""
         self.of_application: list[SeenWrite] = []
         self.of_fixtures: list[SeenWrite] = []
         """The writes that the application makes for a fixture."""

@@ -18,7 +18,14 @@ from typing import Any, Final, NamedTuple, Self
 from unittest import mock
 
 from sagaproof._intercept.forwarding import refuse_remote
-from sagaproof._intercept.socket_addresses import WATCHED, Target, is_loopback, normal, proxied_target
+from sagaproof._intercept.socket_addresses import (
+    WATCHED,
+    Target,
+    is_loopback,
+    loopback_aliases,
+    normal,
+    proxied_target,
+)
 from sagaproof._sandbox.audit_hook import listen
 from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._sandbox.patching import Around, patched_type
@@ -88,6 +95,7 @@ class LeakGuard:
         if self._allowed:
             self._resolve = socket.getaddrinfo
             self._patch.start()
+        loopback_aliases()  # before a test can patch `open`
         listen(WATCHED, _watch)
         sends: dict[str, Around] = {"send": _send, "sendall": _send}
         if hasattr(socket.SocketType, "sendmsg"):  # not on Windows
@@ -176,8 +184,17 @@ def _error(leak: Leak, advice: str) -> LeakError:
 
 
 def _watch(event: str, args: tuple[Any, ...]) -> None:
-    if _active:
-        _active[-1].watch(WATCHED[event](args))
+    if not _active:
+        return
+    target, is_lookup = WATCHED[event](args), event.startswith("socket.get")
+    if is_lookup and target is not None and target.host in loopback_aliases():
+        return  # the address that it gives is judged when a socket connects to it
+    try:
+        _active[-1].watch(target)
+    except OSError as error:
+        if is_lookup:  # this is how it fails on a machine that is offline
+            raise socket.gaierror(socket.EAI_AGAIN, error.strerror) from None
+        raise
 
 
 def _send(original: Callable[..., Any], connection: object, data: Any, /, *args: Any, **kwargs: Any) -> Any:

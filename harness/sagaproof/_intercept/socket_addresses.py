@@ -5,7 +5,10 @@ from __future__ import annotations
 import re
 import socket
 from collections.abc import Callable, Mapping
+from contextlib import suppress
+from functools import cache
 from ipaddress import IPv6Address, ip_address
+from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeAlias
 
 Args: TypeAlias = tuple[Any, ...]
@@ -43,6 +46,19 @@ def is_loopback(host: str) -> bool:
     if isinstance(address, IPv6Address) and address.ipv4_mapped is not None:
         address = address.ipv4_mapped
     return address.is_loopback or address.is_unspecified
+
+
+@cache
+def loopback_aliases(hosts_file: Path = Path("/etc/hosts")) -> frozenset[str]:
+    """Return the names that a hosts file gives to this machine alone, as for a local `redis`."""
+    local: set[str] = set()
+    remote: set[str] = set()
+    with suppress(OSError):
+        for line in hosts_file.read_text(encoding="utf-8", errors="replace").splitlines():
+            words = line.partition("#")[0].split()
+            if words:
+                (local if is_loopback(words[0]) else remote).update(map(normal, words[1:]))
+    return frozenset(local - remote)
 
 
 def proxied_target(data: object) -> Target | None:

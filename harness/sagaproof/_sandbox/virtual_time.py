@@ -72,9 +72,9 @@ class VirtualTime:
             patches.enter_context(loops_follow_runs())
             patches.enter_context(pools_follow_runs())
             self._replace_functions(patches)
+            self._freezegun_patched = patch_freezegun(patches, self._wall_ns)
             self._patches = patches.pop_all()
         VirtualTime._installed = self
-        self._freezegun_patched = patch_freezegun(self._patches, self._wall_ns)
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -107,7 +107,7 @@ _RULES: Final = (
         "uneven-tolerance",
         handling.uneven_tolerance,
         Mistake.FALSE_FAILURE,
-        "{} is optional after an error status, but not after a connection error",
+        "an error status of {} is handled, but a connection error is not",
         "Handle a timeout and a refused connection of {operations} like its error statuses.",
     ),
 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from sagaproof._checks.fate.record import State
-from sagaproof._checks.rules.trial import Crash, Harm, Kind, Outcome, Trial, Trials
+from sagaproof._checks.rules.trial import Crash, Harm, Kind, Outcome, Step, Trial, Trials
 
 
 def crashing_handler(trial: Trial, _trials: Trials) -> Iterator[Harm]:
@@ -13,10 +13,11 @@ def crashing_handler(trial: Trial, _trials: Trials) -> Iterator[Harm]:
     crash = trial.reaction.crash
     if crash is None or not crash.is_in_handler:
         return
-    # A handler may rightly expect the vendor's own error fields. The other faults of this call have none.
+    says = f"after {trial.failed.name} fails, the error path raises {crash.error}: {crash.text}"
     if crash.is_certain or not trial.is_invented:
-        says = f"after {trial.failed.name} fails, the error path raises {crash.error}: {crash.text}"
         yield Harm(trial.failed, says, crash.doubt, crash.place)
+    elif trial.fault.status is None:  # after a status, a handler may rightly expect the vendor's error fields
+        yield Harm(trial.failed, says, "the real client may raise another exception", crash.place)
 
 
 def failure_as_data(trial: Trial, _trials: Trials) -> Iterator[Harm]:
@@ -101,9 +102,15 @@ def false_success(trial: Trial, trials: Trials) -> Iterator[Harm]:
     if not reaction.is_logged and not reaction.told:
         says = f"the failure of {failed.name} is discarded, and the action {trial.result}"
         yield Harm(failed, says, _why_optional(trial) or _why_clean_up(trial, trials), reaction.handler)
-    elif not any(step.stays and step.name != failed.name for step in trial.steps):
-        says = f"its only write, {failed.name}, fails, and the action {trial.result}"
+    elif all(step.name == failed.name for step in _other_work(trial)):
+        says = f"its only external write, {failed.name}, fails, and the action {trial.result}"
         yield Harm(failed, says, _why_optional(trial) or _why_reported(trial, trials), reaction.handler)
+
+
+def _other_work(trial: Trial) -> list[Step]:
+    """Return the writes that have succeeded. A commit after the failure may only record the failed one."""
+    later = [step for step in trial.after if step.kind is not Kind.COMMIT]
+    return [step for step in (*trial.before, *later) if step.stays]
 
 
 def _why_clean_up(trial: Trial, trials: Trials) -> str:
@@ -120,28 +127,37 @@ def _why_reported(trial: Trial, trials: Trials) -> str:
         return "it is logged, and the result is no status"
     if trial.failed.is_message:
         return "it is logged, and named like a notification"
-    return "it is logged, and other items succeed" if any(step.stays for step in trial.steps) else ""
+    if trial.reaction.is_caught and any(step.stays for step in trial.steps):
+        return "it is caught and logged, and other work succeeds"
+    return "it is logged, and other items succeed" if _other_work(trial) else ""
 
 
 def uneven_tolerance(trial: Trial, trials: Trials) -> Iterator[Harm]:
     """Find a call whose error statuses the code gets over, while a refused connection ends the action."""
     failed = trial.failed
-    if trial.fault.name != "refused" or (
-        trial.history.ending.how != "raised" and trial.result != "ends with status 500"
-    ):
+    if trial.fault.name != "refused" or not _escapes(trial):
         return
     if trial.error_path or trial.reaction.crash is not None or not trials.succeeds:
         return
     for other in trials.failing(failed):
         is_handled = other.fault.name == "503" and other.is_lost and other.reaction.is_noticed
-        if not is_handled or other.doubt or other.outcome is Outcome.FAILURE:
+        if not is_handled or other.doubt or _escapes(other):
             continue
+        says = f"the code handles a 503 from {failed.name}, but a refused connection escapes"
         left = [step.name for step in trial.before if step.stays]
-        says = f"the action goes on if {failed.name} gets a 503, but fails if it gets no response"
-        if left:
-            yield Harm(failed, f"{says}, although {left[0]} has succeeded", place=other.reaction.handler)
-        else:
-            yield Harm(failed, says, "nothing is left behind", other.reaction.handler)
+        excuse = ""
+        if other.error_path:
+            says += f" and skips {other.error_path[0].name}"
+        elif left and other.outcome is not Outcome.FAILURE:
+            says += f" and fails the action, although {left[0]} has succeeded"
+        elif not other.reaction.is_caught:
+            excuse = "the code catches no exception there, and may leave those to its caller"
+        if not any(step.state is State.UNDONE for step in other.before):  # that is a skipped undo
+            yield Harm(failed, says, excuse, other.reaction.handler)
+
+
+def _escapes(trial: Trial) -> bool:
+    return trial.result in {"raises", "ends with status 500"}
 
 
 def failed_read(trial: Trial, trials: Trials) -> Iterator[Harm]:

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from sagaproof._checks.fate.record import State
 from sagaproof._checks.rules.trial import Harm, Kind, Outcome, Rerun, Step, Trial, Trials, ordering_place
 from sagaproof._words import completes_draft
+
+_NAME_MIN: Final = 5
+"""Shorter values, such as `False`, are equal by chance."""
 
 
 def orphan(trial: Trial, trials: Trials) -> Iterator[Harm]:
@@ -15,6 +19,9 @@ def orphan(trial: Trial, trials: Trials) -> Iterator[Harm]:
     failed = trial.failed
     if not _gives_up(trial, trials) or failed.kind is Kind.COMMIT:
         return
+    crash = trial.reaction.crash
+    if crash is not None and crash.is_in_handler and not crash.is_certain:
+        return  # with the vendor's own error body, the handler may go on
     for step in _left_before(trial):
         if step.kind is not Kind.CREATION or _undone_in(step, trials) is not None:
             continue
@@ -48,6 +55,13 @@ def _is_finished(step: Step, trial: Trial, trials: Trials) -> bool:
 
 def _is_recorded(step: Step, trial: Trial) -> bool:
     """Whether the id has reached the caller, the log or another system. Its own service has it anyway."""
+    # A row that shares a value with the request, such as a name, leads to an object that has no other id.
+    names = {
+        value for value in step.sent.splitlines() if len(value) > _NAME_MIN and not value.startswith("<")
+    }
+    rows = [one.sent for one in trial.steps if one.stays and one.kind is Kind.COMMIT]
+    if not step.ids and any(names.intersection(row.splitlines()) for row in rows):
+        return True
     later = trial.steps[step.call.index + 1 :]
     records = [one for one in later if one.stays and one.service != step.service] + trial.error_path
     return step.is_named_in(trial.reaction.known) or any(step.is_named_in(one.sent) for one in records)

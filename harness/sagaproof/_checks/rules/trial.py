@@ -101,7 +101,7 @@ class Outcome(Enum):
 class Crash(NamedTuple):
     """A programming error after the fault, which has reached the caller or the log.
 
-    It `is_in_handler` if only an error path has it, and `is_certain` if no value could have prevented it.
+    It `is_in_handler` if only an error path has it, and `is_certain` if no form of the failure avoids it.
     `doubt` says why the test's own data may be to blame.
     """
 

@@ -78,7 +78,7 @@ class _Commits:
 
     def is_only_in_test(self, wrapper: Any) -> bool:
         """Whether Django's connection is inside blocks of the test, and in none of the application."""
-        blocks = wrapper.atomic_blocks
+        blocks = getattr(wrapper, "atomic_blocks", [])  # since Django 4.1
         return bool(blocks) and self.is_of_test(blocks[-1])
 
     def is_of_test(self, block: Any) -> bool:

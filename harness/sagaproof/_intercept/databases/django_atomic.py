@@ -13,7 +13,7 @@ from types import ModuleType
 from typing import Any
 
 from sagaproof._intercept.databases.transactions import Connections
-from sagaproof._sandbox.patching import Patches
+from sagaproof._sandbox.patching import Patches, require
 from sagaproof.errors import SagaproofError
 
 
@@ -21,7 +21,13 @@ def django_connections() -> list[Any]:
     """Return Django's connections of the calling thread, without importing Django."""
     if "django.db" not in sys.modules or not sys.modules["django.conf"].settings.configured:
         return []
-    return list(sys.modules["django.db"].connections.all(initialized_only=True))
+    connections = sys.modules["django.db"].connections
+    # Before Django 4.1, this creates the missing ones, but does not connect them.
+    options = {"initialized_only": True} if sys.modules["django"].VERSION >= (4, 1) else {}
+    # A test may put a proxy of one connection in place of its replica. An attribute that is set on the
+    # proxy would hide that of the connection for good.
+    wrappers = (getattr(one.set_rollback, "__self__", one) for one in connections.all(**options))
+    return list(dict.fromkeys(wrappers))
 
 
 def close_thread_connections() -> None:
@@ -36,7 +42,7 @@ class _TestBlocks:
 
     def __init__(self, wrapper: Any) -> None:
         self.wrapper = wrapper
-        self.depth = len(wrapper.atomic_blocks)
+        self.depth = len(require(wrapper, "atomic_blocks"))
         self.block = wrapper.atomic_blocks[-1]
         self.hooks = 0
 

@@ -73,7 +73,7 @@ def _class_named(name: str) -> type[Exception]:
     return type(name, (Exception,), {})
 
 
-def _through_mocks(node: ast.expr, names: Mapping[str, object]) -> object:
+def _through_mocks(node: ast.AST, names: Mapping[str, object]) -> object:
     """Return the value of a name or an attribute, also if a Mock has yet to create it."""
     if isinstance(node, ast.Attribute) and is_mock(owner := _through_mocks(node.value, names)):
         return getattr(owner, node.attr, None)
@@ -112,7 +112,7 @@ def _caught_by(handler: ast.ExceptHandler, names: Mapping[str, object]) -> tuple
     """Return the classes that a clause names anywhere in its expression."""
     if handler.type is None:
         return (BaseException,)
-    return error_classes([value_of(node, names) for node in ast.walk(handler.type)])
+    return error_classes([_through_mocks(node, names) for node in ast.walk(handler.type)])
 
 
 def _raises_again(handler: ast.ExceptHandler) -> bool:
