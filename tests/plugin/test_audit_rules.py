@@ -277,6 +277,38 @@ def test_the_only_record_of_an_object_outlives_it(example, handler, problems):
     assert verdict(project_of(example, body, handler))[0] == problems
 
 
+@pytest.mark.parametrize(("argument", "problems"), [("{'id': 7}", ["crashing-handler"]), ("error", [])])
+def test_a_handler_crashes_if_a_helper_rejects_its_argument(example, argument, problems):
+    body = f"""
+        def give_up(what):
+            raise ValueError("no such job")
+        try: {CLEAN}
+        except OSError as error: give_up(HERE)
+    """
+    assert verdict(project_of(example, body, argument))[0] == problems
+
+
+def test_a_commit_does_not_make_up_for_the_only_external_write(example):
+    body = f"if not ask('POST', 'gym.test/towels').ok: logging.error('no')\n{MARK}\nreturn True"
+    assert verdict(project_of(example, body))[0] == ["false-success"]
+
+
+@pytest.mark.parametrize(("stored", "problems"), [("red-team", []), ("blue-team", ["orphan"])])
+def test_a_row_with_its_name_leads_to_an_object(example, stored, problems):
+    body = """
+        store(db, "REPLACE INTO lockers VALUES ('HERE', 0)")
+        client.create_team("red-team")
+        client.add_player("red-team", "ada")
+    """
+    assert verdict(project_of(example, body, stored))[0] == problems
+
+
+@pytest.mark.parametrize(("key", "problems"), [("'rent-1'", []), ("uuid.uuid4().hex", ["orphan"])])
+def test_only_the_same_key_lets_a_second_attempt_pick_an_object_up(example, key, problems):
+    body = f"import uuid\n{KEYED % key}.raise_for_status()\n{CLEAN}"
+    assert verdict(project_of(example, body))[0] == problems
+
+
 def test_a_part_goes_away_with_its_object(example):
     part = 'send("POST", f"gym.test/lockers/{locker}/shelves"); send("PUT"'
     assert verdict(project_of(example, RENT.replace('send("PUT"', part), DELETION)) == ([], [])

@@ -102,6 +102,8 @@ def _name_of_no_creation(call: Call) -> str:
     target = call.request.target
     if is_guessed_write(target) and not verb_of(call.path):
         return "nothing shows that it creates anything"
+    if call.is_queued and not any(removals_of(call.path)):
+        return "a task delivers it at least once, and nothing shows that it creates anything"
     if is_relation(call.route):
         return "it is named like a relation, which exists only once"
     # The path of a POST often has no verb, but the function that sends it does.

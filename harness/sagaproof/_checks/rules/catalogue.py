@@ -144,6 +144,12 @@ def rulings_of(trials: Trials) -> list[Ruling]:
         for rule in _RULES
         for harm in rule.find(trial, trials)
     ]
+    # A class such as `NotFound` is an answer, so it only serves to see whether its handler works.
+    found = [
+        one
+        for one in found
+        if not (one.trial.form and one.trial.doubt) or one.rule.find is handling.crashing_handler
+    ]
     for trial in trials.clean_ups:
         found += [Ruling(_CLEAN_UP, trial, harm) for harm in _CLEAN_UP.find(trial, trials)]
     return [_weighed(ruling, found, trials) for ruling in found]

@@ -102,7 +102,7 @@ def false_success(trial: Trial, trials: Trials) -> Iterator[Harm]:
     if not reaction.is_logged and not reaction.told:
         says = f"the failure of {failed.name} is discarded, and the action {trial.result}"
         yield Harm(failed, says, _why_optional(trial) or _why_clean_up(trial, trials), reaction.handler)
-    elif all(step.name == failed.name for step in _other_work(trial)):
+    elif failed.kind is not Kind.COMMIT and all(step.name == failed.name for step in _other_work(trial)):
         says = f"its only external write, {failed.name}, fails, and the action {trial.result}"
         yield Harm(failed, says, _why_optional(trial) or _why_reported(trial, trials), reaction.handler)
 

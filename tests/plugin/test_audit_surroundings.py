@@ -1,0 +1,138 @@
+"""The audit beside what real suites have: random slugs, name look-ups, odd models and older libraries."""
+
+import asyncio
+import socket
+import sys
+from contextlib import ExitStack
+from types import SimpleNamespace
+
+import pytest
+from tests.plugin.audited import AUDIT, with_responses
+
+from sagaproof._intercept import network_guard
+from sagaproof._intercept.clients.aiohttp import _bytes_of
+from sagaproof._intercept.databases.django_atomic import django_connections
+from sagaproof._intercept.socket_addresses import loopback_aliases
+from sagaproof._sandbox.wall_clock import patch_freezegun
+
+UNCHECKED = 'def run():\n    requests.post(f"{URL}/orders", timeout=5)'
+
+
+def test_the_item_of_a_finished_run_still_has_hooks(example):
+    # pytest 8.3 and earlier ask for them when they tear a session's fixtures down.
+    conftest = """
+        import pytest
+
+        @pytest.fixture(scope="session")
+        def items():
+            seen = []
+            yield seen
+            print("hooks of", sum(item.ihook is not None for item in seen) > 1)
+
+        @pytest.fixture(autouse=True)
+        def keep(items, request):
+            items.append(request.node)
+    """
+    with_responses(example, UNCHECKED)
+    example({"conftest": conftest}).run(*AUDIT, "-s").audited(problems=1).says("hooks of True")
+
+
+def test_a_route_with_a_random_slug_is_explored(example):
+    web = """
+        import flask, requests
+
+        def make():
+            app = flask.Flask(__name__)
+
+            @app.post("/clubs/<slug>/join")
+            def join(slug):
+                requests.post("https://news.test/members", timeout=5)
+                return "ok"
+
+            return app
+    """
+    test = """
+        import random
+        from unittest.mock import patch
+        import web
+
+        def test_join():
+            slug = "".join(random.choices("ghijklmnop", k=9))
+            with patch("requests.post"):
+                web.make().test_client().post(f"/clubs/{slug}/join")
+    """
+    example({"web": web, "test_web": test}).run(*AUDIT).audited(problems=1, sites=1)
+
+
+def test_a_result_whose_id_raises_is_explored(example):
+    test = """
+        from unittest.mock import Mock
+        import app
+
+        class Port:
+            @property
+            def id(self):
+                raise NotImplementedError
+
+        def test_run():
+            app.run(Mock(**{"create_port.return_value": Port()}))
+    """
+    app = "def run(client):\n    client.create_port()"
+    example({"app": app, "test_app": test}).run(*AUDIT).audited(problems=0, sites=1)
+
+
+def test_a_relative_url_on_a_mock_with_a_json_body_is_a_request(example):
+    test = """
+        from unittest.mock import Mock
+        import app
+
+        def test_run():
+            app.run(Mock(**{"put.return_value.json.return_value": {"row": 3}}))
+    """
+    app = "def run(session):\n    return session.put('halls/7/seats').json()"
+    example({"app": app, "test_app": test}).run(*AUDIT).says("[unchecked-response]")
+
+
+def test_only_a_name_for_this_machine_may_be_looked_up(tmp_path, monkeypatch):
+    hosts = tmp_path / "hosts"
+    hosts.write_text("127.0.0.1 Redis both  # db\n\n192.0.2.1 both far\n")
+    assert loopback_aliases(hosts) == {"redis"}
+    monkeypatch.setattr(network_guard, "loopback_aliases", lambda: loopback_aliases(hosts))
+    # These are the audit events of look-ups, without the look-ups.
+    with network_guard.LeakGuard(is_outer=True) as guard:
+        sys.audit("socket.getaddrinfo", "redis", 6379, 0, 0, 0)
+        with pytest.raises(socket.gaierror):
+            sys.audit("socket.getaddrinfo", "both", 6379, 0, 0, 0)
+    assert [leak.host for leak in guard.leaks] == ["both"]
+
+
+def test_a_proxy_of_a_django_connection_is_that_connection(monkeypatch):
+    class Connection:
+        def set_rollback(self): ...
+
+    real = Connection()
+    handler = SimpleNamespace(all=lambda: [real, SimpleNamespace(set_rollback=real.set_rollback)])
+    monkeypatch.setitem(sys.modules, "django", SimpleNamespace(VERSION=(3, 2)))
+    monkeypatch.setitem(sys.modules, "django.db", SimpleNamespace(connections=handler))
+    monkeypatch.setitem(
+        sys.modules, "django.conf", SimpleNamespace(settings=SimpleNamespace(configured=True))
+    )
+    assert django_connections() == [real]
+
+
+def test_a_freezegun_without_monotonic_clocks_is_accepted(monkeypatch):
+    for name in ("fake_monotonic", "_get_fake_monotonic", "_get_fake_monotonic_ns"):
+        monkeypatch.delattr(f"freezegun.api.{name}")
+    with ExitStack() as patches:
+        assert patch_freezegun(patches, lambda: None)
+
+
+def test_an_aiohttp_payload_that_can_only_be_written_keeps_its_content():
+    chunks = iter([b"one", b"two"])
+
+    async def write(writer):
+        for chunk in chunks:
+            await writer.write(chunk)
+
+    payload = SimpleNamespace(write=write)
+    assert [asyncio.run(_bytes_of(payload)) for _ in range(2)] == [b"onetwo"] * 2
