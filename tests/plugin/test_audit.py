@@ -205,6 +205,9 @@ def test_the_printed_init_command_keeps_the_problem_as_a_test(example, files, fi
     written = [path for path in files_of(project).keys() - before.keys() if path.name.startswith("test_")]
     assert len(written) == 1, created.output + created.errors
     project.run(str(written[0]), apart=True).came_to(1, failed=1).says(place)
+    # A compensation that the fix adds has to be declared, with the text that the test's error suggests.
+    declared = 'write("create_disk", undo="delete_disk", by="disk")'
+    written[0].write_text(written[0].read_text().replace('write("create_disk")', declared))
     example(fix).run(str(written[0]), apart=True).came_to(0, passed=1)
 
 

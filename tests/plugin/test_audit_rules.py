@@ -145,9 +145,9 @@ def project_of(example, body, here=""):
     return example({"app": HEAD + textwrap.indent(body, "    "), "test_app": TEST})
 
 
-def verdict(project, *arguments):
+def verdict(project, *arguments, apart=False):
     """Return the rules or checks behind the problems, and the rules behind the warnings."""
-    ran = project.run(*(arguments or AUDIT), "--saga-report=out")
+    ran = project.run(*(arguments or AUDIT), "--saga-report=out", apart=apart)
     [scenario] = json.loads(ran.text("out/report.json"))["scenarios"]
     problems = [problem["example"]["check"] for problem in scenario["problems"]]
     assert ran.result.ret == bool(problems), ran.output
@@ -171,8 +171,8 @@ def test_the_replay_and_the_kept_test_show_the_same_problem(example, rule):
     _, *plan = replay = printed_command(ran, "pytest")
     assert verdict(project, *replay)[0] == [rule]
     project.command(*printed_command(ran, "sagaproof"))
-    assert verdict(project, "test_app_saga_run.py")[0] == [rule]
-    assert verdict(project, "test_app_saga_run.py", *plan)[0] == [rule]
+    assert verdict(project, "test_app_saga_run.py", apart=True)[0] == [rule]
+    assert verdict(project, "test_app_saga_run.py", *plan, apart=True)[0] == [rule]
 
 
 @pytest.mark.parametrize(

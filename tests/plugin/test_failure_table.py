@@ -236,7 +236,8 @@ def test_an_entry_that_could_never_fail_is_an_error(example, entry, value):
 
 @pytest.mark.integration
 def test_one_edited_line_of_a_kept_test_makes_its_row_fail(example):
-    project = project_of(example)
+    app = with_handler("logging.error(invoice)").replace("HTTPError", "RequestException")
+    project = project_of(example, app)
     project.command("init", "--from-test", "test_app.py::test_run")
     kept = project.path / "test_app_saga_run.py"
     project.run(kept.name, apart=True).came_to(0, passed=1)

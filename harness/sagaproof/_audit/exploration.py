@@ -151,7 +151,7 @@ class AuditedAction:
             campaign = None
             if inference.needs_checks or not comparison.is_enough:
                 campaign = self._check(test, comparison, inference, deadline)
-            if campaign is None and comparison.has_runs:
+            if campaign is None and comparison.has_runs and test.error is None:
                 campaign = comparison.campaign(self._scenario)
                 if self.result["reason"]:
                     Collector(campaign).incomplete(self.result["reason"])

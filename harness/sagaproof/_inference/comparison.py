@@ -182,4 +182,5 @@ def _simplicity(ruling: Ruling) -> tuple[object, ...]:
 def _cause_of(ruling: Ruling) -> Cause:
     call = ruling.harm.step.call
     name, site = call.operation.full, ruling.harm.place or call.first.site
-    return Cause(ruling.rule.mistake.value, name, site, name, has_amount=names_money(call.first.args))
+    is_costly = names_money(call.first.args) or ruling.harm.step.is_message  # a message is irreversible
+    return Cause(ruling.rule.mistake.value, name, site, name, has_amount=is_costly)

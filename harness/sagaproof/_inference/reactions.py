@@ -49,11 +49,15 @@ def shows_failure(text: str, fault: Fault) -> bool:
 
 
 class Statement(NamedTuple):
-    """A call by which the application may tell someone something. `receiver` is empty for output."""
+    """A call by which the application may tell someone something. `receiver` is empty for output.
+
+    One that `is_mocked` is noted only after a failure, like a call that is no output.
+    """
 
     place: Place
     receiver: str
     text: str
+    is_mocked: bool
 
 
 class Bug(NamedTuple):
@@ -113,7 +117,7 @@ class Reactions:
         positional = arguments.get("args")
         if type(positional) is tuple:  # each of them is searched like a named one
             arguments = {**arguments, **{str(index): one for index, one in enumerate(positional)}}
-        self._note(caller, "" if is_output else f"the mock of {name}", arguments)
+        self._note(caller, "" if is_output else f"the mock of {name}", arguments, is_mocked=True)
         text = text_of(arguments)
         if not is_output and (shows_failure(text, self.fault) or str(self.fault.status) in text.split("\n")):
             self.trace.parser = self.trace.parser or f"the mock of {name}"
@@ -148,10 +152,12 @@ class Reactions:
             self._note(caller, "", {"values": values})
         original(*values, **options)
 
-    def _note(self, caller: FrameType, receiver: str, values: Mapping[str, object]) -> None:
+    def _note(
+        self, caller: FrameType, receiver: str, values: Mapping[str, object], *, is_mocked: bool = False
+    ) -> None:
         if len(self.trace.statements) - self.trace.since < _STATEMENTS_MAX:
             place = (caller.f_code.co_filename, caller.f_lineno)
-            self.trace.statements.append(Statement(place, receiver, text_of(values)))
+            self.trace.statements.append(Statement(place, receiver, text_of(values), is_mocked))
 
     def _trace_call(self, frame: FrameType, _event: str, _argument: Any) -> Any:
         if not self._is_watching:

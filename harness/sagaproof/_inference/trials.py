@@ -21,7 +21,7 @@ from sagaproof._checks.rules.trial import (
     Trials,
 )
 from sagaproof._inference.outcomes import describe_result, guess_claim, has_failed, is_status
-from sagaproof._inference.reactions import Place, shows_failure
+from sagaproof._inference.reactions import Place, Trace, shows_failure
 from sagaproof._inference.recorded_rows import RecordedConsequences
 from sagaproof._inference.recording import ERROR_PAGE, Call, Recording, Run
 from sagaproof._inference.request_kinds import created_ids, key_of, kind_of, why_repeatable
@@ -230,6 +230,8 @@ class TrialBuilder:
     def _reaction(self, run: Run, failed: Step, fault: Fault, control: Run) -> Reaction:
         trace, usual = run.trace, control.trace
         new_lines = trace.lines - usual.lines
+        # A line such as `if failed: print(...)` runs in any case, but has output only after a failure.
+        new_lines |= _output_of(trace) - _output_of(usual)
         said = [
             statement
             for statement in trace.statements[trace.since :]
@@ -240,7 +242,7 @@ class TrialBuilder:
         returned = "\n".join(text for path, text in changed.items() if path.startswith("result"))
         # The error of an HTTP client has the URL of its call, which nobody reads as a record of an object.
         raised = [error.text for error in run.history.ending.errors if error.call is None]
-        handlers = {trace.functions[place] for place in new_lines}
+        handlers = {trace.functions.get(place) for place in new_lines}
         # The test may have a failure of its own at this call, which runs the same handler.
         raising = {f"{file}:{line}" for file, line in trace.exceptions}
         is_caught = bool(trace.exceptions - usual.exceptions) or any(
@@ -331,6 +333,10 @@ class TrialBuilder:
             if describe_result(again.returned[0], usual) != describe_result(usual[0], usual):
                 outcome = Outcome.OTHER
         return Rerun(outcome, made, list(map(self._key, writes)), next(refused, ""))
+
+
+def _output_of(trace: Trace) -> Counter[Place]:
+    return Counter(one.place for one in trace.statements if not one.receiver and not one.is_mocked)
 
 
 def _emptied_field(first: Call, retry: Call) -> str:

@@ -60,7 +60,8 @@ def _is_recorded(step: Step, trial: Trial) -> bool:
         value for value in step.sent.splitlines() if len(value) > _NAME_MIN and not value.startswith("<")
     }
     rows = [one.sent for one in trial.steps if one.stays and one.kind is Kind.COMMIT]
-    if not step.ids and any(names.intersection(row.splitlines()) for row in rows):
+    has_id = any(not name.endswith("()") for name in step.ids)  # and not only the name of a Mock
+    if not has_id and any(names.intersection(row.splitlines()) for row in rows):
         return True
     later = trial.steps[step.call.index + 1 :]
     records = [one for one in later if one.stays and one.service != step.service] + trial.error_path
