@@ -93,6 +93,35 @@ def test_a_relative_url_on_a_mock_with_a_json_body_is_a_request(example):
     example({"app": app, "test_app": test}).run(*AUDIT).says("[unchecked-response]")
 
 
+@pytest.mark.parametrize("target", ["requests.Session", "requests.sessions.Session", "os.stat", "app.json"])
+def test_a_mock_of_what_the_audit_uses_does_not_break_the_test(example, target):
+    app = """
+        import json
+
+        def save_order():
+            return json.dumps({})
+
+        def run(shelf):
+            shelf.restock()
+            save_order()
+    """
+    test = f"""
+        from unittest.mock import Mock, patch
+        import app, pytest
+
+        @pytest.fixture
+        def early():
+            with patch("{target if "Session" in target else "app.json"}", autospec=True):
+                yield
+
+        def test_run(early):
+            with patch("app.save_order"), patch("{target if target == "os.stat" else "os.nice"}") as unused:
+                app.run(Mock())
+            unused.assert_not_called()
+    """
+    example({"app": app, "test_app": test}).run("--saga-scan").came_to(0, passed=1)
+
+
 def test_only_a_name_for_this_machine_may_be_looked_up(tmp_path, monkeypatch):
     hosts = tmp_path / "hosts"
     hosts.write_text("127.0.0.1 Redis both  # db\n\n192.0.2.1 both far\n")

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import linecache
 import os
 import sys
 import sysconfig
 import threading
 from collections.abc import Iterator
 from functools import lru_cache
+from io import FileIO
 from pathlib import Path
 from types import FrameType
 from typing import Any, Final
@@ -111,6 +113,17 @@ def is_foreign(filename: str) -> bool:
 
 
 _is_foreign = lru_cache(maxsize=4096)(is_foreign)
+
+
+def source_of(filename: str) -> str | bytes:
+    """Return the source in a file, or nothing. `linecache` calls `os.stat`, which a test may have mocked."""
+    if filename in linecache.cache:
+        return "".join(linecache.getlines(filename))
+    try:
+        with FileIO(filename) as file:
+            return file.readall()
+    except OSError:
+        return ""
 
 
 def place(frame: FrameType) -> str:

@@ -55,6 +55,8 @@ class Patches:
 
     def wrap(self, owner: Any, name: str, around: Around) -> None:
         """Put `around` on top of a method, unless it is on top already."""
+        if hasattr(type(owner), "mock_add_spec"):
+            return  # the test has replaced the whole class, and the calls of a Mock are intercepted anyway
         original = require(owner, name)
         self._patched[owner, name] = None
         if getattr(original, _MARK, (None, None))[:2] == (original, around):

@@ -38,13 +38,13 @@ def install(library: ModuleType, _stack: ExitStack) -> None:
     if library is not requests:
         # A Mocker calls the `send` that it saved at import, and may replace that of one session only.
         PATCHES.wrap(library, "_original_send", _send)
-    PATCHES.wrap(requests.Session, "prepare_request", _prepare)
-    PATCHES.wrap(requests.Session, "send", _send)
+    PATCHES.wrap(requests.sessions.Session, "prepare_request", _prepare)
+    PATCHES.wrap(requests.sessions.Session, "send", _send)
 
 
 def _prepare(original: Callable[..., Any], session: requests.Session, request: Any) -> Any:
     if is_active():
-        PATCHES.wrap(requests.Session, "send", _send)  # requests-mock may have replaced it
+        PATCHES.wrap(requests.sessions.Session, "send", _send)  # requests-mock may have replaced it
     return original(session, request)
 
 

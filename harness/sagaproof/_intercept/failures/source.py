@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import ast
 import inspect
-import linecache
 import sys
 import warnings
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from types import CodeType
 from typing import Any, TypeAlias
+
+from sagaproof._sandbox.call_sites import source_of
 
 Definition: TypeAlias = ast.FunctionDef | ast.AsyncFunctionDef
 
@@ -31,7 +32,7 @@ def _definitions(filename: str) -> dict[tuple[str, int], Definition]:
 def _nodes(filename: str) -> Iterator[ast.AST]:
     try:
         with warnings.catch_warnings(action="ignore"):  # about the user's invalid escapes, for example
-            return ast.walk(ast.parse("".join(linecache.getlines(filename))))
+            return ast.walk(ast.parse(source_of(filename)))
     except (SyntaxError, ValueError):
         return iter(())
 

@@ -205,7 +205,7 @@ def response_of(result: object) -> Response:
     names = [name for name in ("status_code", "status") if not would_be_invented(result, name)]
     status = next((code for name in names if type(code := _read(result, name)) is int), 200)
     decode = None if would_be_invented(result, "json") else _read(result, "json")
-    if is_mock(decode):
+    if decode is not None and is_mock(decode):
         decoded = vars(decode).get("_mock_return_value") if decode.side_effect is None else None
         body = json.dumps(plain(decoded)) if isinstance(decoded, dict | list) and not is_mock(decoded) else ""
         return Response(status, body=body.encode(), returned=Returned(result))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ast
-import linecache
 import warnings
 from collections.abc import Iterator
 from functools import lru_cache
@@ -12,6 +11,7 @@ from types import CodeType
 from typing import Final, NamedTuple
 
 from sagaproof._intercept.mocks.origins import CALL
+from sagaproof._sandbox.call_sites import source_of
 
 _CONTAINERS: Final = (ast.Dict, ast.DictComp, ast.List, ast.ListComp, ast.Set, ast.SetComp)
 
@@ -57,7 +57,7 @@ def calls_in(code: CodeType) -> Iterator[SourceCall]:
 def _calls_by_end(filename: str) -> dict[tuple[int | None, int | None], SourceCall] | None:
     try:
         with warnings.catch_warnings(action="ignore"):  # about the user's invalid escapes, for example
-            tree = ast.parse("".join(linecache.getlines(filename)))
+            tree = ast.parse(source_of(filename))
     except (SyntaxError, ValueError):
         return None
     parents = {child: node for node in ast.walk(tree) for child in ast.iter_child_nodes(node)}

@@ -64,7 +64,7 @@ def hashable(known: object) -> object:
 
 def module_name(value: object) -> str:
     """Return the name of the module that defines an object, or its class."""
-    if isinstance(value, ModuleType):
+    if isinstance(value, ModuleType) and not is_mock(value):  # the name of a Mock may be another Mock
         return value.__name__
     is_named = inspect.isclass(value) or inspect.isroutine(value)
     return str(getattr(value if is_named else type(value), "__module__", ""))
@@ -132,7 +132,7 @@ def _uses_of_function(function: FunctionType, cls: type | None) -> Iterator[tupl
         yield wrapped, cls
     for name in names:
         used = function.__globals__.get(name, sys.modules.get(name) if is_transport(name) else None)
-        if isinstance(used, ModuleType) and not is_transport(used.__name__):
+        if issubclass(type(used), ModuleType) and not is_transport(module_name(used)):
             # Only the members that the function names, since the rest of the module may do anything.
             members = (vars(used).get(member) for member in names)
             yield from ((member, None) for member in members if _is_code(member))
