@@ -143,6 +143,8 @@ def uneven_tolerance(trial: Trial, trials: Trials) -> Iterator[Harm]:
         is_handled = other.fault.name == "503" and other.is_lost and other.reaction.is_noticed
         if not is_handled or other.doubt or _escapes(other):
             continue
+        if failed.is_write and not trials.missing(other):
+            continue  # a retry with another body has succeeded
         says = f"the code handles a 503 from {failed.name}, but a refused connection escapes"
         left = [step.name for step in trial.before if step.stays]
         excuse = ""
