@@ -159,6 +159,8 @@ def verdict(project, *arguments, apart=False):
 def test_a_rule_reports_its_mistake_and_not_the_fix(example, rule):
     body, wrong, right = MISTAKES[rule]
     assert verdict(project_of(example, body, wrong))[0] == [rule]
+    # Python takes a file of the same size and second for the one that it has compiled.
+    body += "\n# " + "fixed " * 20
     assert verdict(project_of(example, body, right)) == ([], [])
 
 

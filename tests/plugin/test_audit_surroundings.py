@@ -122,6 +122,18 @@ def test_a_mock_of_what_the_audit_uses_does_not_break_the_test(example, target):
     example({"app": app, "test_app": test}).run("--saga-scan").came_to(0, passed=1)
 
 
+def test_the_source_of_a_mocked_function_outranks_its_unknown_verb(example):
+    body = """
+        def greet():
+            requests.post(f"{URL}/guests", timeout=5).raise_for_status()
+
+        def run():
+            try: greet()
+            except Exception: pass
+    """
+    with_responses(example, body, "with patch('app.greet'): app.run()").run(*AUDIT).audited(problems=1)
+
+
 def test_only_a_name_for_this_machine_may_be_looked_up(tmp_path, monkeypatch):
     hosts = tmp_path / "hosts"
     hosts.write_text("127.0.0.1 Redis both  # db\n\n192.0.2.1 both far\n")

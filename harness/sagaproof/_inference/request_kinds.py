@@ -7,6 +7,7 @@ from sagaproof._inference.recording import Call
 from sagaproof._inference.snapshots import snapshot
 from sagaproof._inference.undos import new_ids, nouns_of, sent_values
 from sagaproof._inference.write_watcher import is_guessed_write
+from sagaproof._intercept.function_calls import fails_like_a_client
 from sagaproof._wire.aws import aws_operation
 from sagaproof._wire.messages import AWS, Effect
 from sagaproof._wire.normalize import is_mock
@@ -61,6 +62,13 @@ def is_upsert(call: Call) -> bool:
     return not (is_created or moves_money)
 
 
+def is_mere_guess(call: Call) -> bool:
+    """Whether neither the code nor the name of a mocked function shows that it writes to another system."""
+    if not is_guessed_write(call.request.target) or verb_of(call.path):
+        return False
+    return not fails_like_a_client(call.request)
+
+
 def _has_amount(call: Call) -> bool:
     return any(map(is_money_field, call.fields))
 
@@ -100,7 +108,7 @@ def why_repeatable(call: Call) -> str:
 
 def _name_of_no_creation(call: Call) -> str:
     target = call.request.target
-    if is_guessed_write(target) and not verb_of(call.path):
+    if is_mere_guess(call):
         return "nothing shows that it creates anything"
     if call.is_queued and not any(removals_of(call.path)):
         return "a task delivers it at least once, and nothing shows that it creates anything"

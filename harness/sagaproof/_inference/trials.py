@@ -24,10 +24,9 @@ from sagaproof._inference.outcomes import describe_result, guess_claim, has_fail
 from sagaproof._inference.reactions import Place, Trace, shows_failure
 from sagaproof._inference.recorded_rows import RecordedConsequences
 from sagaproof._inference.recording import ERROR_PAGE, Call, Recording, Run
-from sagaproof._inference.request_kinds import created_ids, key_of, kind_of, why_repeatable
+from sagaproof._inference.request_kinds import created_ids, is_mere_guess, key_of, kind_of, why_repeatable
 from sagaproof._inference.snapshots import changes, text_of
 from sagaproof._inference.undos import nouns_of, targets_of
-from sagaproof._inference.write_watcher import is_guessed_write
 from sagaproof._model import history as model
 from sagaproof._model.event import Responded
 from sagaproof._model.fault import Application, Fault
@@ -39,7 +38,7 @@ from sagaproof._wire.declarations import ObservedService, Write
 from sagaproof._wire.endpoints import endpoints_of
 from sagaproof._wire.messages import header
 from sagaproof._wire.normalize import leaves, plain
-from sagaproof._words import is_message, verb_of
+from sagaproof._words import is_message
 
 
 class TrialBuilder:
@@ -180,7 +179,7 @@ class TrialBuilder:
             ids=frozenset(targets_of(request) if kind is Kind.REMOVAL else created_ids(request)),
             sent=text_of({**request.fields, "": request.path}),
             is_message=request.is_notification or is_message(request.path),
-            is_guess=is_guessed_write(request.request.target) and not verb_of(request.path),
+            is_guess=is_mere_guess(request),
             is_optional=any(fnmatchcase(name, glob) for glob in self._settings.best_effort),
             key=self._key(request),
             keeps_state=consequences.keeps_state(request),

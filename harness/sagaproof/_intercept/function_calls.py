@@ -153,6 +153,13 @@ def evidence_for(request: Request) -> dict[str, list[str]]:
     return {wrapper.name: list(wrapper.lines)} if wrapper is not None and wrapper.lines else {}
 
 
+def fails_like_a_client(request: Request) -> bool:
+    """Whether the source of a mocked function, or the suite, shows how it reports a failed request."""
+    call = getattr(request.send, "__self__", None)
+    client = call.client if isinstance(call, FunctionCall) else None
+    return client is not None and client.wrapper is not None and not client.assumed
+
+
 def doubts() -> dict[int | None, str]:
     """Return why the current run may differ from production, by the number of the call that failed."""
     return RUN_STATE.setdefault(__name__, {})  # type: ignore[no-any-return]
