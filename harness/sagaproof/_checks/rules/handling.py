@@ -150,7 +150,9 @@ def uneven_tolerance(trial: Trial, trials: Trials) -> Iterator[Harm]:
         excuse = ""
         if other.error_path:
             says += f" and skips {other.error_path[0].name}"
-        elif left and other.outcome is not Outcome.FAILURE:
+        elif other.outcome is Outcome.FAILURE:
+            excuse = "the caller learns of the failure either way"
+        elif left:
             says += f" and fails the action, although {left[0]} has succeeded"
         elif not other.reaction.is_caught:
             excuse = "the code catches no exception there, and may leave those to its caller"
