@@ -135,9 +135,8 @@ def _why_reported(trial: Trial, trials: Trials) -> str:
 def uneven_tolerance(trial: Trial, trials: Trials) -> Iterator[Harm]:
     """Find a call whose error statuses the code gets over, while a refused connection ends the action."""
     failed = trial.failed
-    if trial.fault.name != "refused" or not _escapes(trial):
-        return
-    if trial.error_path or trial.reaction.crash is not None or not trials.succeeds:
+    is_unhandled = trial.fault.name == "refused" and _escapes(trial) and not trial.error_path
+    if not is_unhandled or trial.reaction.crash is not None or not trials.succeeds:
         return
     for other in trials.failing(failed):
         is_handled = other.fault.name == "503" and other.is_lost and other.reaction.is_noticed
