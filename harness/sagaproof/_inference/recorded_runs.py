@@ -54,7 +54,7 @@ ATTEMPTS: Final = 25
 
 
 class Recorded(NamedTuple):
-    """What to record: the call of `entry` with this `number`, in the `runs` of a test's `body`.
+    """The target: the call of `entry` with this `number`, in the `runs` of a test's `body`.
 
     An explored test also has `services`, whose names and errors apply, and may have a `claim`.
     """

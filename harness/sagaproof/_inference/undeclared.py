@@ -122,7 +122,7 @@ class UndeclaredServices(Dispatcher):
         self.declared: Mapping[object, ObservedService] = {}
         """The services of an explored test, by address. Only their names and errors are used."""
         self.form: Form | None = None
-        """What a failing mock raises in this run, in place of the assumed exception."""
+        """The exception that a failing mock raises in this run, in place of the assumed one."""
         self.passed_by: dict[type[Exception], None] = {}
         """The classes that the handlers around the failed mock of this run name."""
         self._known_ids: dict[Target, tuple[str, ...]] = {}

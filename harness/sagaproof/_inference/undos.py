@@ -216,7 +216,7 @@ def nouns_of(route: str) -> set[str]:
 
 
 def guess_routine_undo(call: Call, later: Sequence[Call], write: WriteGuess) -> None:
-    """What the saga itself reverses in the end, it should also reverse after a failure."""
+    """A step that the saga reverses in the end should also be reversed after a failure."""
     closing = {*ends_of(call.route), *removals_of(call.route)}
     undo = next((one.path for one in later if one.address == call.address and one.path in closing), None)
     if undo is not None and not write.comment:

@@ -124,7 +124,7 @@ RULES: Final = {rule.slug: rule for rule in (*_RULES, _CLEAN_UP)}
 
 
 class Ruling(NamedTuple):
-    """What a rule has found in a run."""
+    """The finding of a rule in a run."""
 
     rule: Rule
     trial: Trial

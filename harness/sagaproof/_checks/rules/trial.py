@@ -15,7 +15,7 @@ from sagaproof._model.history import Call, History
 
 
 class Kind(Enum):
-    """What a call does. `WRITE` is any other change."""
+    """The effect of a call. `WRITE` is any other change."""
 
     READ = auto()
     CREATION = auto()
@@ -91,7 +91,7 @@ class Step:
 
 
 class Outcome(Enum):
-    """What the caller gets, compared with the fault-free run."""
+    """The caller's result, compared with the fault-free run."""
 
     SAME = auto()
     OTHER = auto()  # the result or the state of an argument differs, but is no known form of failure
@@ -114,7 +114,7 @@ class Crash(NamedTuple):
 
 
 class Reaction(NamedTuple):
-    """What the application does about a failure, apart from its calls and its result.
+    """The application's reaction to a failure, apart from its calls and its result.
 
     Attributes:
         is_noticed: Whether it meets an exception or runs a line that it does not without the fault.
@@ -142,7 +142,7 @@ class Reaction(NamedTuple):
 
 
 class Retries(NamedTuple):
-    """What the application's repetitions of the failed request do.
+    """The effect of the application's repetitions of the failed request.
 
     `copies` counts those that a service would apply. `excuse` says why that may do no harm. `emptied` names a
     field that has lost its content since the first attempt.
@@ -257,7 +257,7 @@ def _applied(steps: Iterable[Step]) -> Counter[str]:
 
 
 class Harm(NamedTuple):
-    """What a rule has found in a run: the `step` that it is about, and the `place` to fix.
+    """The finding of a rule in a run: the `step` that it is about, and the `place` to fix.
 
     With an `excuse` it is only a warning. `guess` is what would make it false if it were wrong.
     """
