@@ -254,7 +254,7 @@ def test_requests_get_faults_with_urllib3_1(theirs):
     said = repo.run("python", "-m", "pytest", "--no-cov", "--saga-audit", "test_news.py").stdout
 
     assert "news.post_members.1=503" in said, said
-    assert "1 problem\n2 call sites explored" in said, said
+    assert "1 problem; 1 warning\n2 call sites explored" in said, said
 
 
 @pytest.mark.integration
