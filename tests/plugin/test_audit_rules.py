@@ -366,3 +366,36 @@ def test_the_rules_refuse_a_system_that_they_cannot_record(example):
     kept = KEPT.replace("WRITE", "").replace("OPTION", "").replace("DOORS]", "DOORS, 'billing']")
     ran = example({"test_kept": kept}).run("test_kept.py")
     ran.came_to(1, failed=1).says("compare_runs=", "'billing'")
+
+
+@pytest.mark.parametrize(("status", "warnings"), [(201, ["orphan"]), (200, [])])
+def test_a_status_outranks_a_path_that_is_named_like_a_read(example, status, warnings):
+    project_of(example, f'send("POST", "gym.test/quotes"); {CLEAN}')
+    quote = f'mocks.post("https://gym.test/quotes", status_code={status}, json={{"id": "qt_1"}}); app.run('
+    assert verdict(example({"test_app": TEST.replace("app.run(", quote)})) == ([], warnings)
+
+
+def test_the_name_of_a_table_softens_an_open_transaction_but_never_hides_it(example):
+    body = """
+        db.execute("CREATE TABLE HERE (id)")
+        with db:
+            db.execute("INSERT INTO HERE VALUES (1)")
+            send("POST", "gym.test/sms")
+    """
+    assert verdict(project_of(example, body, "bookings"))[0]
+    project_of(example, body, "jobs").run(*AUDIT).audited(problems=0).says("warning: rows of jobs")
+
+
+@pytest.mark.parametrize(
+    ("earlier", "severity"), [("", "medium"), ('send("PUT", "doors.test/keys/ada")', "high")]
+)
+def test_a_crashing_handler_ranks_by_what_it_leaves_behind(example, earlier, severity):
+    body = f"{earlier}\ntry: {CLEAN}\nexcept OSError: logging.error(mesage)"
+    project_of(example, body).run(*AUDIT).audited(problems=1).says(f" {severity}: the code that handles")
+
+
+@pytest.mark.parametrize(("key", "is_repeated"), [("'rent-1'", False), ("str(attempt)", True)])
+def test_a_row_counts_a_retry_with_the_same_key_once(example, key, is_repeated):
+    body = 'send("PUT", "doors.test/keys/ada")' + RETRY
+    ran = project_of(example, body, KEYED % key).run("--saga-audit", "-v")
+    assert ("gym.post_lockers (2 times)" in ran.output) == is_repeated, ran.output

@@ -143,20 +143,26 @@ class AuditedAction:
     def explore(self, deadline: float, plan: Plan | None = None) -> None:
         """Record all faults and judge them. With a plan, only its run is reported."""
         with self._recorder(deadline) as (test, recorder):
-            recording = recorder.record(lambda one: self._compare(one).examples(), plan or EMPTY)
+            recording = recorder.record(
+                lambda one: self._compare(one).examples(), plan or EMPTY, self._is_checked
+            )
             inference = Inference(self._action, recording)
             comparison = Comparison(recording, inference.declared, self._settings(), plan)
             self._note(recording, comparison, is_whole=True)
             self._leave_database_out(recording.database_error)
-            campaign = None
-            if inference.needs_checks or not comparison.is_enough:
+            campaign, lacks_checks = None, False
+            if inference.needs_checks or _asks_for_more(self._settings()) or not comparison.has_runs:
                 campaign = self._check(test, comparison, inference, deadline)
+                lacks_checks = campaign is None
             if campaign is None and comparison.has_runs and test.error is None:
                 campaign = comparison.campaign(self._scenario)
                 if self.result["reason"]:
                     Collector(campaign).incomplete(self.result["reason"])
             if campaign is not None:
                 self._conclude(test, campaign, comparison, inference)
+            # The rules say nothing about the order or the pivot, so their verdict alone is not the whole.
+            if campaign is not None and not lacks_checks:
+                self._note_explored(recording)
         for key, state in self.states.items():
             if state is SiteState.FAULTED and not _is_past(deadline):
                 self.states[key] = SiteState.UNJUDGED
@@ -244,6 +250,14 @@ class AuditedAction:
     def _compare(self, recording: Recording) -> Comparison:
         return Comparison(recording, Inference(self._action, recording).declared, self._settings())
 
+    def _is_checked(self, recording: Recording) -> bool:
+        return Inference(self._action, recording).needs_checks or _asks_for_more(self._settings())
+
+    def _note_explored(self, recording: Recording) -> None:
+        for key, write in self._writes.items():
+            if any(not run.history.is_aborted for run in recording.runs_that_fail(write)):
+                self.states[key] = SiteState.EXPLORED
+
     def _leave_database_out(self, reason: str) -> None:
         if reason:
             self.result["messages"].insert(0, f"gap: its database is left out, because {reason}")
@@ -281,10 +295,8 @@ class AuditedAction:
         report = self._context.session.report_of(campaign)
         part, result["is_explored"] = report.scenarios[0], True
         if recording.skipped:
-            result["reason"] = f"its time ran out, so {len(recording.skipped)} of its faults were not tried"
-        for key, write in self._writes.items():
-            if any(not run.history.is_aborted for run in recording.runs_that_fail(write)):
-                self.states[key] = SiteState.EXPLORED
+            untried = f"its time ran out, so {len(recording.skipped)} of its faults were not tried"
+            result["reason"] = "; ".join(filter(None, [untried, result["reason"]]))
         keep = f"sagaproof init --from-test {shlex.quote(self._nodeid)}"
         if self._action.label:
             keep += f" --action {shlex.quote(self._action.label)}"
@@ -325,6 +337,8 @@ class AuditedAction:
         result["known"] = len(part.problems) - len(new)
         result["messages"] += map(str, [*notice_messages(part, verbose=True), *effect_warnings(part)])
         result["gaps"] += [name for name in gap_names(part) if name != STOPPED_RUNS]  # each is named
+        result["warnings"] += inference.warnings
+        result["messages"] += [f"warning: {text}" for text in inference.warnings]
         for notice in part.notices:
             if notice.kind == "note" and notice.subject in inference.names.values():
                 result["assumed"].append(notice.subject)
@@ -340,6 +354,13 @@ class AuditedAction:
             listener(report)
         self.result["whole"] = as_json(report) if session.session_report.publisher.wants_report() else ""
         return part
+
+
+def _asks_for_more(settings: Settings) -> bool:
+    """Whether the settings have other faults or checks than the recorded runs."""
+    default = Settings(level="basic")
+    asked = (settings.level, settings.kinds(), settings.durations, settings.coverage)
+    return asked != (default.level, default.kinds(), default.durations, False)
 
 
 def _is_past(deadline: float) -> bool:

@@ -223,7 +223,7 @@ class Audit:
 
     def _is_without_verdict(self) -> bool:
         """Whether ordinary tests have run, and the audit could explore none of them."""
-        is_explored = any(action["is_explored"] for action in self._results["actions"])
+        is_explored = any(site["state"] == SiteState.EXPLORED for site in self._results["sites"].values())
         return bool(self._results["watched"] or self._results["errors"]) and not is_explored
 
     def _text_of(self, site: Site) -> str:

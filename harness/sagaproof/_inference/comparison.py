@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from sagaproof._checks.fate.record import State
-from sagaproof._checks.mistakes import Mistake
+from sagaproof._checks.mistakes import Mistake, Severity, severity_of
 from sagaproof._checks.rules.catalogue import Ruling, rulings_of
 from sagaproof._inference.recorded_rows import RecordedConsequences, shortest_plan
 from sagaproof._inference.recording import Recording, Run
@@ -45,7 +45,8 @@ class Comparison:
         self._rulings = sorted(rulings, key=_simplicity)
 
     def _is_selected(self, run: Run) -> bool:
-        return self._plan in {None, run.history.plan, shortest_plan(run.history)}
+        is_allowed = len(run.history.plan) <= self._settings.faults
+        return is_allowed and self._plan in {None, run.history.plan, shortest_plan(run.history)}
 
     @property
     def has_runs(self) -> bool:
@@ -53,19 +54,12 @@ class Comparison:
         return any(map(self._is_selected, self._runs.values()))
 
     @property
-    def is_enough(self) -> bool:
-        """Whether the recorded runs have all the faults that the settings or the plan ask for."""
-        settings, default = self._settings, Settings(level="basic")
-        asked = (settings.level, settings.kinds(), settings.durations, settings.coverage)
-        return self.has_runs and asked == (default.level, default.kinds(), default.durations, False)
-
-    @property
     def problems(self) -> list[Ruling]:
         """The simplest run of each problem at each place."""
         simplest: dict[object, Ruling] = {}
         for ruling in self._rulings:
             if ruling.is_problem:
-                simplest.setdefault(_cause_of(ruling), ruling)
+                simplest.setdefault(_cause_of(ruling)._replace(known_severity=None), ruling)
         return list(simplest.values())
 
     @property
@@ -111,7 +105,6 @@ class Comparison:
         collector.begin(())
         collector.set_baseline(recording.fault_free.history)
         runs = [run for run in self._runs.values() if self._is_selected(run) and not run.form]
-        runs = [run for run in runs if len(run.history.plan) <= self._settings.faults]
         for run in (recording.fault_free, *runs):
             history = run.history
             plan, cells = shortest_plan(history), cells_of(history)
@@ -134,6 +127,9 @@ class Comparison:
         for name in sorted(self._unlinked):
             text = f"{name} follows a failure, but is linked to no write, so order and pivot are unchecked"
             collector.add(Notice("unchecked", "clean-ups of unknown writes", text))
+        if not self._trials.succeeds:
+            text = "the action fails without a fault, so the rules that compare with a success do not apply"
+            collector.add(Notice("unchecked", "actions that fail without a fault", text))
         for trial in (one.trial for one in self._rulings if one.is_problem):
             collector.mark_violated(OPAQUE.name, shortest_plan(trial.history))
         for ruling in self.problems:
@@ -182,5 +178,13 @@ def _simplicity(ruling: Ruling) -> tuple[object, ...]:
 def _cause_of(ruling: Ruling) -> Cause:
     call = ruling.harm.step.call
     name, site = call.operation.full, ruling.harm.place or call.first.site
-    is_costly = names_money(call.first.args) or ruling.harm.step.is_message  # a message is irreversible
-    return Cause(ruling.rule.mistake.value, name, site, name, has_amount=is_costly)
+    return Cause(ruling.rule.mistake.value, name, site, name, known_severity=_severity_of(ruling))
+
+
+def _severity_of(ruling: Ruling) -> Severity:
+    rule, trial, harm = ruling
+    if rule.mistake is Mistake.ORIGINAL_ERROR_LOST:
+        # The crash skips the rest of the handler, which may be the rollback of what stays.
+        return "high" if any(step.stays for step in trial.before) else "medium"
+    is_costly = names_money(harm.step.call.first.args) or harm.step.is_message  # a message is irreversible
+    return severity_of(rule.mistake, is_costly=is_costly)

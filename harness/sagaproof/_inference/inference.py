@@ -67,6 +67,11 @@ def _further_faults(recording: Recording, claim: ClaimGuess | None) -> list[str]
     return sorted(differing)
 
 
+def _handles_cancellation(call: Call) -> bool:
+    """Whether a function on the way to a call treats a cancellation differently from the recorded faults."""
+    return any("CancelledError" in caller.code.co_names for caller in call.callers)
+
+
 def _ends_oddly(run: Run) -> bool:
     """Whether a run does not end, outlasts its fault, leaves tasks running, or fails with no cause."""
     history = run.history
@@ -115,6 +120,15 @@ class Inference:
         return list(self._declared.values())
 
     @property
+    def warnings(self) -> Iterator[str]:
+        """The findings that a guess keeps from the checks."""
+        for table in sorted(filter(is_table_of_records, self._recording.fault_free.open_tables)):
+            yield (
+                f"rows of {table} can still roll back after an external write; only a warning, "
+                "because that table is named like a log"
+            )
+
+    @property
     def needs_checks(self) -> bool:
         """Whether the checks can find something that the rules cannot. Most actions have no rollback."""
         usual = self._recording.fault_free.history
@@ -126,6 +140,7 @@ class Inference:
             or has_batch
             or is_task
             or bool(self.tables)
+            or any(map(_handles_cancellation, self._recording.fault_free.calls))
             or any(map(_ends_oddly, self._recording.faulted))
         )
 

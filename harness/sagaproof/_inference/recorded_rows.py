@@ -5,6 +5,7 @@ A row depends only on its own run and the fault-free one, so that its replay sho
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 from sagaproof._inference.outcomes import describe_result
@@ -45,6 +46,7 @@ class RecordedConsequences(Consequences):
         calls = [*fault_free.calls, *run.calls, *(run.again.calls if run.again else ())]
         # The effect of an attempt shares the arguments of its event.
         self._calls = {id(call.event.args): call for call in calls if call.event is not None}
+        self._replays = {*_replays(fault_free.calls), *_replays(calls[len(fault_free.calls) :])}
         super().__init__(run.again.history if run.again else run.history, fault_free.history)
 
     def call_of(self, effect: Effect) -> Call | None:
@@ -52,9 +54,9 @@ class RecordedConsequences(Consequences):
         return self._calls.get(id(effect.args))
 
     def is_write(self, effect: Effect) -> bool:
-        """Leave out queries that are sent like writes, and refusals with the status of a success."""
+        """Leave out queries that are sent like writes, refusals in a 200, and retries with the same key."""
         call = self.call_of(effect)
-        return call is None or (call.is_write and not call.failure)
+        return call is None or (call.is_write and not call.failure and id(call) not in self._replays)
 
     def is_usual(self, effect: Effect) -> bool:
         """Tell a step from a write of the error path with the same operation, such as a failed status."""
@@ -186,6 +188,19 @@ class RecordedConsequences(Consequences):
         endpoints = {call.endpoint for call in answered}
         repeated = [call for call in (self._run.again or self._run).calls if call.endpoint in endpoints]
         return {call.address for call in repeated if call.response and _response_of(call) not in known}
+
+
+def _replays(calls: list[Call]) -> Iterator[int]:
+    """Yield the identity of each request that repeats an applied one with its idempotency key."""
+    applied = []
+    for call in calls:
+        if call.response is None or not call.is_write or (key := key_of(call)) is None:
+            continue
+        request = (call.address, call.path, key, plain(call.fields))
+        if request in applied:
+            yield id(call)
+        elif not call.failure:
+            applied.append(request)
 
 
 def _response_of(call: Call) -> str:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from http import HTTPStatus
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
 from sagaproof._checks.rules.scope import COMPARED_FAULTS
 from sagaproof._checks.rules.trial import Kind
@@ -69,15 +69,25 @@ class Recorder:
         self._happy_path_only = happy_path_only
 
     def record(
-        self, examples: Callable[[Recording], list[Run]] | None = None, also: Plan = EMPTY
+        self,
+        examples: Callable[[Recording], list[Run]] | None = None,
+        also: Plan = EMPTY,
+        is_checked: Callable[[Recording], bool] = lambda _: False,
     ) -> Recording:
         """Fail each call of the action in turn, in each way, and `also` as a plan with one fault says.
 
-        The runs that `examples` selects are repeated, and left out if they go another way then.
+        The runs that `examples` selects are repeated, and left out if they go another way then. A loop gets
+        faults only at its ends, unless the action `is_checked`: the checks fail every call, and leave some
+        verdicts on each of those runs to the rules.
         """
 
         def inject(recording: Recording, runs: RecordedRuns) -> None:
-            self._record_faults(recording, runs)
+            declared = {service.target for service in self._recorded.services}
+            faults = _Faults(recording, runs, self._deadline)
+            faults.record(_faults_for(recording.fault_free, declared, _ends))
+            middle = list(_faults_for(recording.fault_free, declared, _middle))
+            if middle and is_checked(recording):
+                faults.record(middle)
             known = {shortest_plan(run.history) for run in recording.faulted}
             points = {called.point for called in recording.fault_free.history.of(Called)}
             if (
@@ -148,34 +158,38 @@ class Recorder:
             recording.notices.extend(runs.notices())
             return recording
 
-    def _record_faults(self, recording: Recording, runs: RecordedRuns) -> None:
-        """Add a run for each fault. If the code has a rollback, half of the time is left for its checks."""
-        half = (real_time.monotonic() + self._deadline) / 2
-        usual = {call.endpoint for call in recording.fault_free.calls}
 
-        def has_time() -> bool:
-            calls = (call for run in recording.faulted for call in run.calls)
-            end = (
-                half
-                if any(call.endpoint not in usual and call.is_write for call in calls)
-                else self._deadline
-            )
-            return not recording.faulted or real_time.monotonic() < end
+class _Faults:
+    """Adds runs to a recording. If the code has an error path that writes, its checks get half of the time."""
 
-        def attempt(injection: Injection, form: Form | None = None) -> None:
-            if has_time():
-                recording.faulted.extend(runs.attempt(Plan.of(injection), form))
-            else:
-                recording.skipped.append(injection)
+    def __init__(self, recording: Recording, runs: RecordedRuns, deadline: float) -> None:
+        self._recording, self._runs = recording, runs
+        self._usual = {call.endpoint for call in recording.fault_free.calls}
+        self._end, self._half = deadline, (real_time.monotonic() + deadline) / 2
 
-        for injection in _faults_for(recording.fault_free):
-            attempt(injection)
-        for run in list(recording.faulted):
-            if has_time() and _may_compensate(run):
-                recording.faulted.extend(runs.attempt(run.history.plan, fails_the_rest=True))
-        for run in list(recording.faulted):
-            for injection, form in _follow_ups(run, recording.fault_free):
-                attempt(injection, form)
+    def record(self, injections: Iterable[Injection]) -> None:
+        """Make the run of each fault, and then those of the faults that these runs call for."""
+        faulted = self._recording.faulted
+        first = len(faulted)
+        for injection in injections:
+            self._attempt(injection)
+        for run in faulted[first:]:
+            if _may_compensate(run):
+                self._attempt(run.history.plan[0], fails_the_rest=True)
+        for run in faulted[first:]:
+            for injection, form in _follow_ups(run, self._recording.fault_free):
+                self._attempt(injection, form)
+
+    def _attempt(
+        self, injection: Injection, form: Form | None = None, *, fails_the_rest: bool = False
+    ) -> None:
+        if self._recording.faulted and real_time.monotonic() >= self._end:
+            self._recording.skipped.append(injection)
+            return
+        for run in self._runs.attempt(Plan.of(injection), form, fails_the_rest=fails_the_rest):
+            self._recording.faulted.append(run)
+            if any(call.is_write and call.endpoint not in self._usual for call in run.calls):
+                self._end = self._half
 
 
 def _follow_ups(run: Run, fault_free: Run) -> Iterator[tuple[Injection, Form | None]]:
@@ -266,14 +280,18 @@ def _course(run: Run) -> object:
     return Counter(call.endpoint for call in run.calls), run.raised
 
 
-def _faults_for(run: Run) -> Iterator[Injection]:
-    """Yield the faults of commits, and of each call to a service that is written to or read before that.
+def _faults_for(
+    run: Run, declared: Collection[object], select: Callable[[Sequence[Any]], Sequence[Any]]
+) -> Iterator[Injection]:
+    """Yield the faults of the commits and calls that `select` takes from each place.
 
     Those that show the most come first, in case the time runs out.
     """
     calls = run.calls
     last_write = max(index for index, call in enumerate(calls) if call.is_write)
-    services = {call.address for call in calls[: last_write + 1]}
+    # These are the services that an explored test declares. Any other is only read, after the last write.
+    services = {*declared, *(call.address for call in calls[: last_write + 1])}
+    services.update(call.address for call in calls if not is_plain_read(call.request.target))
     by_site: dict[object, list[int]] = {}
     for index, call in enumerate(calls):
         if call.address in services:
@@ -281,19 +299,23 @@ def _faults_for(run: Run) -> Iterator[Injection]:
     ranks = [
         (not calls[index].is_write, index != same[0], index)
         for same in by_site.values()
-        for index in _first_and_last(same)
+        for index in select(same)
     ]
     chosen: list[Call] = [calls[index] for *_, index in sorted(ranks)]
     yield from (Injection(call.point, REJECTION, ATTEMPTS) for call in chosen)
-    yield from (Injection(commit.point, "commit-fails") for commit in _first_and_last(run.commits))
+    yield from (Injection(commit.point, "commit-fails") for commit in select(run.commits))
     yield from (Injection(call.point, OUTAGE, ATTEMPTS) for call in chosen)
     yield from (Injection(call.point, LOST if call.is_write else "timeout", ATTEMPTS) for call in chosen)
     yield from (Injection(call.point, APPLIED_ERROR, ATTEMPTS) for call in chosen if call.is_write)
 
 
-def _first_and_last(items: Sequence[T]) -> list[T]:
-    """Of the repeated calls of a loop, the first two and the last are enough."""
+def _ends(items: Sequence[T]) -> list[T]:
+    """Return the first two calls of a loop and its last."""
     return [*items[:2], *items[2:][-1:]]
+
+
+def _middle(items: Sequence[T]) -> Sequence[T]:
+    return items[2:-1]
 
 
 def _may_compensate(run: Run) -> bool:

@@ -37,7 +37,7 @@ class Call:
     `callers` are the application's functions that made it, innermost first. It `is_queued` if the task of a
     queue made it. `event` is its attempt in the history. `ids` are the segments of its path that change
     from run to run, and the login name. Its backend `keeps_state` if that is known without comparing
-    responses.
+    responses. It `creates` if a request to its route has had the status 201.
     """
 
     address: str
@@ -50,6 +50,7 @@ class Call:
     response: Response | None = None
     is_mocked: bool = True
     keeps_state: bool = False
+    creates: bool = False
     error: str = ""
     event: Called | None = None
 
@@ -87,7 +88,7 @@ class Call:
         may_ask = b"grant_type" in self.request.body or "grant_type" in self.request.query
         if target.method == "POST" and may_ask and "grant_type" in self.request.fields():
             return False  # an OAuth token request has this field, whatever its path (RFC 6749)
-        return not looks_like_read(target)
+        return self.creates or not looks_like_read(target)
 
     @property
     def is_update(self) -> bool:

@@ -6,7 +6,7 @@ from sagaproof._checks.rules.trial import Kind
 from sagaproof._inference.recording import Call
 from sagaproof._inference.snapshots import snapshot
 from sagaproof._inference.undos import new_ids, nouns_of, sent_values
-from sagaproof._inference.write_watcher import is_guessed_write
+from sagaproof._inference.write_watcher import is_guessed_write, looks_like_read
 from sagaproof._intercept.function_calls import fails_like_a_client
 from sagaproof._wire.aws import aws_operation
 from sagaproof._wire.messages import AWS, Effect
@@ -63,7 +63,9 @@ def is_upsert(call: Call) -> bool:
 
 
 def is_mere_guess(call: Call) -> bool:
-    """Whether neither the code nor the name of a mocked function shows that it writes to another system."""
+    """Whether a write is named like a read, or is a mock of which nothing shows that it reaches a system."""
+    if looks_like_read(call.request.target):
+        return call.is_write
     if not is_guessed_write(call.request.target) or verb_of(call.path):
         return False
     return not fails_like_a_client(call.request)
@@ -99,6 +101,8 @@ def why_repeatable(call: Call) -> str:
         return "it is named like an update"
     if target.host == AWS and call.event is not None and call.request.has_default_retries is False:
         return "botocore repeats every operation"
+    if looks_like_read(target):
+        return "it is named like a read, although its status is 201"
     if call.is_notification:
         return "it is named like a notification, and a second one may be better than none"
     if shows_creation(call) or _has_amount(call):

@@ -125,6 +125,7 @@ class UndeclaredServices(Dispatcher):
         """The exception that a failing mock raises in this run, in place of the assumed one."""
         self.passed_by: dict[type[Exception], None] = {}
         """The classes that the handlers around the failed mock of this run name."""
+        self._creating: set[tuple[str, str]] = set()
         self._known_ids: dict[Target, tuple[str, ...]] = {}
         self._watcher = watcher
         self._reactions = reactions
@@ -147,7 +148,12 @@ class UndeclaredServices(Dispatcher):
     def calls_of(self, history: History) -> list[Call]:
         """Return the requests of the latest run, each with its event. Commits are no requests."""
         events = (event for event in history.of(Called) if id(event.args) in self._calls)
-        return [replace(self._calls[id(event.args)], event=event) for event in events]
+        calls = [replace(self._calls[id(event.args)], event=event) for event in events]
+        for call in calls:
+            if call.request.target.method == "POST" and call.response and call.response.status == 201:
+                self._creating.add(call.endpoint)
+            call.creates = call.endpoint in self._creating
+        return calls
 
     @contextmanager
     def observing(self, *, strict: bool = False, entry: tuple[str, int] | None = None) -> Iterator[None]:

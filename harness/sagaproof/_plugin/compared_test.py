@@ -49,7 +49,9 @@ def compare(
     )
     replayed = None if plan is None else Plan.parse(plan)
     recorder = Recorder(recorded, real_time.monotonic() + (settings.seconds_max or float("inf")))
-    recording = recorder.record(lambda one: Comparison(one, services, settings).examples(), replayed or EMPTY)
+    recording = recorder.record(
+        lambda one: Comparison(one, services, settings).examples(), replayed or EMPTY, lambda _: True
+    )
     return Comparison(recording, services, settings, replayed)
 
 

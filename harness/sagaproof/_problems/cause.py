@@ -66,6 +66,7 @@ class Cause(NamedTuple):
             fails to compensate it after a timeout.
         conduct: What the code did about the call.
         has_amount: Whether the request of the step has a sum of money, declared or not.
+        known_severity: The severity, if a rule has seen more of the harm than the mistake says.
     """
 
     mistake: str
@@ -75,9 +76,10 @@ class Cause(NamedTuple):
     unless: tuple[str, ...] = ()
     conduct: Conduct = Conduct()
     has_amount: bool = False
+    known_severity: Severity | None = None
 
     def severity(self, operations: Mapping[str, Operation]) -> Severity:
         """Return the severity, which is higher if the step moves money or is irreversible."""
         step = operations.get(self.step)
         is_costly = step is not None and (step.cls is EffectClass.IRREVERSIBLE or step.amount is not None)
-        return severity_of(self.mistake, is_costly=is_costly or self.has_amount)
+        return self.known_severity or severity_of(self.mistake, is_costly=is_costly or self.has_amount)

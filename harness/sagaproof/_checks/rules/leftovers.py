@@ -37,7 +37,10 @@ def orphan(trial: Trial, trials: Trials) -> Iterator[Harm]:
 
 
 def _gives_up(trial: Trial, trials: Trials) -> bool:
-    return trials.succeeds and trial.is_rejected and trial.outcome is Outcome.FAILURE
+    """Whether a rejection ends the action. One that rolls back has given up, whatever it returns."""
+    rolls_back = any(step.state is State.UNDONE for step in trial.before) and bool(trial.error_path)
+    has_failed = trial.outcome is Outcome.FAILURE or (rolls_back and not trial.goes_on)
+    return trials.succeeds and trial.is_rejected and has_failed
 
 
 def _left_before(trial: Trial) -> list[Step]:
@@ -98,7 +101,8 @@ def _why_no_orphan(step: Step, trial: Trial) -> str:
         return "the code looks it up first, so a second attempt may find it"
     if trial.failed.service == step.service and completes_draft(trial.failed.name):
         return f"{trial.failed.name} is named like the completion of a draft, which the service expects"
-    return f"{trial.failed.name} may reach no other system" if trial.failed.is_guess else ""
+    guessed = [one.name for one in (step, trial.failed) if one.is_guess]
+    return f"{guessed[0]} may write to no other system" if guessed else ""
 
 
 def _undone_in(step: Step, trials: Trials) -> Trial | None:

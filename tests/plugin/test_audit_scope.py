@@ -1,0 +1,95 @@
+"""Whatever the rules and the checks leave to each other gets a verdict, or is named as a gap."""
+
+import json
+
+from tests.plugin.audited import AUDIT
+from tests.plugin.test_audit_rules import DELETION, KEPT, RENT, project_of, verdict
+
+THIRD_IS_IGNORED = """
+for number in range(5):
+    try:
+        send("POST", "gym.test/towels", number=number)
+    except requests.RequestException:
+        if number != 2:
+            HERE
+            raise
+"""
+
+
+def test_the_middle_of_a_loop_is_judged_if_the_action_has_a_rollback(example):
+    body = 'locker = send("POST", "gym.test/lockers")["id"]' + THIRD_IS_IGNORED
+    assert "false-success" in verdict(project_of(example, body, DELETION))[0]
+
+
+def test_the_middle_of_a_loop_is_judged_in_a_kept_test(example):
+    project_of(example, 'send("PUT", "doors.test/keys/ada")' + THIRD_IS_IGNORED, "pass")
+    project = example({"test_kept": KEPT.replace("WRITE", "").replace("OPTION", "")})
+    assert "false-success" in verdict(project, "test_kept.py")[0]
+
+
+def test_a_partial_rollback_is_a_problem_although_the_action_returns(example):
+    body = f"""
+        locker = send("POST", "gym.test/lockers")["id"]
+        try:
+            client.create_badge("ada")
+        except Exception:
+            logging.error("no badge")
+            {DELETION}
+            return
+        try:
+            send("PUT", "doors.test/keys/ada")
+        except Exception:
+            logging.error("no key")
+            try: client.delete_badge("ada")
+            finally: HERE
+    """
+    assert verdict(project_of(example, body, "pass"))[0][0] == "skipped-undo"
+    assert verdict(project_of(example, body, DELETION))[0] == []
+
+
+def test_a_site_whose_checks_cannot_run_is_not_explored(example, monkeypatch):
+    from sagaproof._audit import exploration
+    from sagaproof.errors import UsageError
+
+    def refuse(*_, **__):
+        raise UsageError("the declarations are refused", advice="Correct them.")
+
+    monkeypatch.setattr(exploration, "run_campaign", refuse)
+    ran = project_of(example, RENT, DELETION).run(*AUDIT).came_to(5, passed=1)
+    ran.audited(problems=0, sites=0, unexplored=2).says("the declarations are refused", "could not be judged")
+
+
+def test_an_action_that_fails_without_a_fault_is_a_gap(example):
+    body = 'send("POST", "gym.test/lockers"); send("POST", "gym.test/towels"); raise VendorError'
+    project = project_of(example, body)
+    test = (project.path / "test_app.py").read_text(encoding="utf-8")
+    expecting = test.replace("app.run(Mock(), db)", "pytest.raises(app.VendorError, app.run, Mock(), db)")
+    example({"test_app": expecting}).run(*AUDIT).says("gap: actions that fail without a fault")
+
+
+def test_the_rules_keep_to_the_number_of_faults(example):
+    project = project_of(example, 'ask("POST", "gym.test/towels")')
+    project.run(*AUDIT, "--saga-faults=0").audited(problems=0, sites=0)
+
+
+def test_an_action_that_names_cancellation_is_cancelled(example):
+    app = """
+        import asyncio
+
+        async def run(client):
+            try:
+                await client.create_locker("ada")
+            except asyncio.CancelledError:
+                pass
+    """
+    test = """
+        import asyncio, app
+        from unittest.mock import AsyncMock
+
+        def test_run():
+            asyncio.run(app.run(AsyncMock()))
+    """
+    ran = example({"app": app, "test_app": test}).run(*AUDIT, "--saga-report=out")
+    [scenario] = json.loads(ran.text("out/report.json"))["scenarios"]
+    column = scenario["grid"]["faults"].index("cancel")
+    assert any(row["cells"][column]["runs"] for row in scenario["grid"]["rows"]), ran.output
