@@ -399,3 +399,57 @@ def test_a_row_counts_a_retry_with_the_same_key_once(example, key, is_repeated):
     body = 'send("PUT", "doors.test/keys/ada")' + RETRY
     ran = project_of(example, body, KEYED % key).run("--saga-audit", "-v")
     assert ("gym.post_lockers (2 times)" in ran.output) == is_repeated, ran.output
+
+
+WHOLE_RETRY = """
+for attempt in range(2):
+    try:
+        HERE
+        return send("PUT", "doors.test/keys/ada")
+    except requests.RequestException as error:
+        logging.error("lk_1")
+        if attempt or getattr(error.response, "status_code", 0) != 503:
+            raise
+"""
+
+
+@pytest.mark.parametrize(
+    ("first", "expected"),
+    [
+        ('send("POST", "gym.test/lockers")', (["repeated-creation"], [])),
+        ('send("POST", "gym.test/sms")', ([], ["repeated-creation"])),
+        (KEYED % "'rent-1'" + ".raise_for_status()", ([], [])),
+        ('send("PUT", "gym.test/lockers/lk_1")', ([], [])),
+    ],
+)
+def test_a_retry_of_several_steps_repeats_those_that_have_succeeded(example, first, expected):
+    assert verdict(project_of(example, WHOLE_RETRY, first)) == expected
+
+
+@pytest.mark.parametrize(
+    ("body", "expected"),
+    [
+        ("client.create_topic(name)", (["orphan"], [])),
+        ("if not client.topic_exists(name): client.create_topic(name)", ([], ["orphan"])),
+        ("try: client.create_topic(name)\n    except AlreadyExists: pass", ([], ["orphan"])),
+    ],
+)
+def test_the_source_of_a_mocked_creation_shows_that_it_can_be_repeated(example, body, expected):
+    app = f"""
+def create_topic(client, name):
+    requests.post("https://gym.test/ping", timeout=5).raise_for_status()
+    {body}
+
+def run(client):
+    create_topic(client, "news")
+    client.add_member("news", "ada")
+"""
+    test = "import app\nfrom unittest.mock import *\n@patch('app.create_topic')\ndef test(_): app.run(Mock())"
+    assert verdict(example({"app": f"import requests\n{app}", "test_app": test})) == expected
+
+
+@pytest.mark.parametrize(("arguments", "expected"), [("'ada'", (["orphan"], [])), ("", ([], ["orphan"]))])
+def test_a_call_that_sends_nothing_is_no_evidence_of_another_system(example, arguments, expected):
+    app = f"def run(client, order):\n    client.create_locker('ada')\n    order.save({arguments})"
+    test = "import app\nfrom unittest.mock import Mock\ndef test_run(): app.run(Mock(), Mock())"
+    assert verdict(example({"app": app, "test_app": test})) == expected

@@ -2,8 +2,12 @@
 
 import json
 
+import pytest
 from tests.plugin.audited import AUDIT
-from tests.plugin.test_audit_rules import DELETION, KEPT, RENT, project_of, verdict
+from tests.plugin.test_audit_rules import DELETION, KEPT, RENT, TEST, project_of, verdict
+
+from sagaproof._audit import exploration
+from sagaproof.errors import UsageError
 
 THIRD_IS_IGNORED = """
 for number in range(5):
@@ -48,9 +52,6 @@ def test_a_partial_rollback_is_a_problem_although_the_action_returns(example):
 
 
 def test_a_site_whose_checks_cannot_run_is_not_explored(example, monkeypatch):
-    from sagaproof._audit import exploration
-    from sagaproof.errors import UsageError
-
     def refuse(*_, **__):
         raise UsageError("the declarations are refused", advice="Correct them.")
 
@@ -93,3 +94,38 @@ def test_an_action_that_names_cancellation_is_cancelled(example):
     [scenario] = json.loads(ran.text("out/report.json"))["scenarios"]
     column = scenario["grid"]["faults"].index("cancel")
     assert any(row["cells"][column]["runs"] for row in scenario["grid"]["rows"]), ran.output
+
+
+TASKS = """
+import celery, logging, requests
+
+queue = celery.Celery()
+queue.conf.task_always_eager = True
+
+@queue.task(autoretry_for=[requests.Timeout], max_retries=1)
+def task(path):
+    requests.post(f"https://gym.test/{path}", timeout=5).raise_for_status()
+
+def view(path):
+    task.delay(path)
+    return True
+"""
+
+
+def with_task(example, call):
+    test = TEST.replace("app.run(Mock(), db)", call)
+    return example({"app": TASKS, "test_app": test}).run(*AUDIT, "--saga-report=out", apart=True)
+
+
+@pytest.mark.integration
+def test_the_retry_of_a_task_is_weighed_like_any_other(example):
+    with_task(example, "app.task('lockers')").audited(problems=1).says("[duplicate-write]")
+    with_task(example, "app.task('reindex_all')").audited(problems=0).says(
+        "can apply gym.post_reindex_all twice"
+    )
+
+
+@pytest.mark.integration
+def test_the_caller_of_an_eager_task_would_not_learn_of_its_failure(example):
+    ran = with_task(example, "app.view('reindex')").audited(problems=0)
+    assert "a worker makes gym.post_reindex after the action has ended" in ran.text("out/report.json")

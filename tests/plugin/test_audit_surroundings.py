@@ -177,3 +177,31 @@ def test_an_aiohttp_payload_that_can_only_be_written_keeps_its_content():
 
     payload = SimpleNamespace(write=write)
     assert [asyncio.run(_bytes_of(payload)) for _ in range(2)] == [b"onetwo"] * 2
+
+
+def test_a_mock_in_place_of_a_method_gets_no_instance(example):
+    app = "import requests\ndef run(): requests.Session().post('https://gym.test/towels', timeout=5)"
+    test = """
+        from unittest.mock import patch
+        import app
+
+        @patch("requests.Session.send")
+        def test_run(send):
+            app.run()
+            assert send.call_args.args[0].url == "https://gym.test/towels"
+    """
+    example({"app": app, "test_app": test}).run(*AUDIT).came_to(passed=1).audited(sites=1)
+
+
+def test_a_mock_that_a_decorator_has_made_forgets_the_calls_of_earlier_runs(example):
+    test = """
+        from unittest.mock import MagicMock, patch
+        import app
+
+        @patch("app.Client", return_value=MagicMock())
+        def test_run(client):
+            app.run()
+            client.return_value.create_locker.assert_called_once()
+    """
+    app = "class Client: ...\ndef run(): Client().create_locker('ada')"
+    example({"app": app, "test_app": test}).run(*AUDIT).came_to(0, passed=1).audited(sites=1)

@@ -24,6 +24,7 @@ import pytest
 from sagaproof._drivers.existing_test import TestCall
 from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._sandbox.patching import require
+from sagaproof._wire.normalize import is_mock
 from sagaproof.errors import UsageError
 
 _OUTPUT_FIXTURES: Final = frozenset({"capsys", "capsysbinary", "capteesys", "capfd", "capfdbinary", "caplog"})
@@ -194,6 +195,14 @@ class _EarlyCall:
             raise error
 
 
+def _reset_decorator_mocks(body: object) -> None:
+    """Forget the calls of mocks that `@patch(..., return_value=Mock())` has made once for all runs."""
+    for patching in getattr(body, "patchings", ()):
+        for value in (patching.new, *patching.kwargs.values()):
+            if is_mock(value):
+                value.reset_mock()
+
+
 class ItemRuns:
     """Runs copies of an item. The item itself only holds the fixtures that all runs share."""
 
@@ -254,6 +263,7 @@ class ItemRuns:
             except BaseException as error:  # noqa: BLE001  # unittest would format it, which is slow
                 errors.append(error)
 
+        _reset_decorator_mocks(self._body)
         copy = self._copy = self._copied()
         _calls[self._body] = guarded
         try:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from sagaproof._checks.fate.record import State
 from sagaproof._checks.mistakes import Mistake, Severity, severity_of
 from sagaproof._checks.rules.catalogue import Ruling, rulings_of
+from sagaproof._checks.rules.scope import Ruled
 from sagaproof._inference.recorded_rows import RecordedConsequences, shortest_plan
 from sagaproof._inference.recording import Recording, Run
 from sagaproof._inference.trials import TrialBuilder
@@ -38,6 +40,7 @@ class Comparison:
         self.recording, self._settings, self._plan = recording, settings, plan
         builder = TrialBuilder(recording, services, settings)
         self._trials, self._runs = builder.trials(), builder.runs
+        self._why_harmless = builder.why_harmless
         self._unlinked = {
             step.name for trial in self._trials.faulted for step in builder.unlinked_removals(trial)
         }
@@ -74,16 +77,20 @@ class Comparison:
         """Return the runs that show the problems."""
         return [self._runs[trial] for trial in dict.fromkeys(ruling.trial for ruling in self.problems)]
 
-    def ruled(self) -> frozenset[tuple[str, str]]:
-        """Return the `Subject.ruled` of a campaign that follows."""
-        ruled = set()
+    def ruled(self) -> Ruled:
+        """Return what the checks of a campaign that follows leave to the rules."""
+        judged = set()
         for trial in self._trials.faulted:
-            if trial.retries.copies:
-                ruled.add((Mistake.DUPLICATE_WRITE.value, trial.failed.name))
+            judged.update(
+                (Mistake.DUPLICATE_WRITE.value, one.step.name) for one in trial.retries if one.copies
+            )
             for step in trial.before if trial.error_path else ():
                 if step.state is State.UNDONE:
-                    ruled.add((Mistake.MISSING_COMPENSATION.value, step.name))
-        return frozenset(ruled)
+                    judged.add((Mistake.MISSING_COMPENSATION.value, step.name))
+        # Only the checks see a worker retry a task, but its copies are weighed like those of any retry.
+        writes = (replace(call, is_queued=True) for call in self.recording.fault_free.calls if call.is_write)
+        repeatable = (call.point.operation for call in writes if self._why_harmless(call))
+        return Ruled(frozenset(judged), frozenset(repeatable))
 
     def rows(self, *, with_warnings: bool) -> Iterator[Row]:
         """Yield the row of each run that has one. A run with a warning always does."""

@@ -160,7 +160,7 @@ class Recorder:
 
 
 class _Faults:
-    """Adds runs to a recording. If the code has an error path that writes, its checks get half of the time."""
+    """Adds runs to a recording. If an error path writes, half of the time is left for the checks."""
 
     def __init__(self, recording: Recording, runs: RecordedRuns, deadline: float) -> None:
         self._recording, self._runs = recording, runs

@@ -35,9 +35,10 @@ class Call:
 
     `response` is that of the backend; None if the request did not reach it, or if that raised an `error`.
     `callers` are the application's functions that made it, innermost first. It `is_queued` if the task of a
-    queue made it. `event` is its attempt in the history. `ids` are the segments of its path that change
-    from run to run, and the login name. Its backend `keeps_state` if that is known without comparing
-    responses. It `creates` if a request to its route has had the status 201.
+    queue made it, and `is_deferred` if the action has enqueued that task. `event` is its attempt in the
+    history. `ids` are the segments of its path that change from run to run, and the login name. Its backend
+    `keeps_state` if that is known without comparing responses. It `creates` if a request to its route has
+    had the status 201.
     """
 
     address: str
@@ -46,6 +47,7 @@ class Call:
     request: Request
     callers: tuple[Caller, ...] = ()
     is_queued: bool = False
+    is_deferred: bool = False
     ids: tuple[str, ...] = ()
     response: Response | None = None
     is_mocked: bool = True
@@ -101,7 +103,7 @@ class Call:
     @property
     def is_notification(self) -> bool:
         """Whether the call probably sends a message to a person."""
-        return self.is_write and is_notification(" ".join(self.endpoint))
+        return self.is_write and not self.is_update and is_notification(" ".join(self.endpoint))
 
     @property
     def failure(self) -> str:

@@ -7,10 +7,10 @@ from sagaproof._inference.recording import Call
 from sagaproof._inference.snapshots import snapshot
 from sagaproof._inference.undos import new_ids, nouns_of, sent_values
 from sagaproof._inference.write_watcher import is_guessed_write, looks_like_read
-from sagaproof._intercept.function_calls import fails_like_a_client
+from sagaproof._intercept.function_calls import fails_like_a_client, source_behind
 from sagaproof._wire.aws import aws_operation
 from sagaproof._wire.messages import AWS, Effect
-from sagaproof._wire.normalize import is_mock
+from sagaproof._wire.normalize import is_mock, leaves, plain
 from sagaproof._words import (
     effect_of,
     is_idempotency_key,
@@ -19,6 +19,7 @@ from sagaproof._words import (
     is_relation,
     is_repeatable,
     is_undo,
+    meaning_of_error,
     removals_of,
     verb_of,
     words_of,
@@ -66,9 +67,25 @@ def is_mere_guess(call: Call) -> bool:
     """Whether a write is named like a read, or is a mock of which nothing shows that it reaches a system."""
     if looks_like_read(call.request.target):
         return call.is_write
-    if not is_guessed_write(call.request.target) or verb_of(call.path):
+    if not is_guessed_write(call.request.target) or fails_like_a_client(call.request):
         return False
-    return not fails_like_a_client(call.request)
+    # A verb counts only if there is no source to read, and something is sent: `order.save()` sends nothing.
+    has_arguments = any(leaves(plain(call.fields)))
+    return not (verb_of(call.path) and has_arguments and source_behind(call.request) is None)
+
+
+def looks_up_first(call: Call) -> bool:
+    """Whether the source of a mocked function reads the kind of its object, or expects a conflict."""
+    function = source_behind(call.request)
+    if function is None:
+        return False
+    subject = nouns_of(function.__name__)
+    return any(
+        meaning_of_error(name) == "conflict"
+        or verb_of(name) == "upsert"
+        or (effect_of(name) is Effect.READ and subject & nouns_of(name))
+        for name in function.__code__.co_names
+    )
 
 
 def _has_amount(call: Call) -> bool:

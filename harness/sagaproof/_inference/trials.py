@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from fnmatch import fnmatchcase
+from itertools import dropwhile, takewhile
 
 from sagaproof._checks.fate.record import State
 from sagaproof._checks.rules.trial import (
@@ -24,7 +25,14 @@ from sagaproof._inference.outcomes import describe_result, guess_claim, has_fail
 from sagaproof._inference.reactions import Place, Trace, shows_failure
 from sagaproof._inference.recorded_rows import RecordedConsequences
 from sagaproof._inference.recording import ERROR_PAGE, Call, Recording, Run
-from sagaproof._inference.request_kinds import created_ids, is_mere_guess, key_of, kind_of, why_repeatable
+from sagaproof._inference.request_kinds import (
+    created_ids,
+    is_mere_guess,
+    key_of,
+    kind_of,
+    looks_up_first,
+    why_repeatable,
+)
 from sagaproof._inference.snapshots import changes, text_of
 from sagaproof._inference.undos import nouns_of, targets_of
 from sagaproof._model import history as model
@@ -125,7 +133,7 @@ class TrialBuilder:
             result=result if result.startswith(("returns", "raises")) else f"ends with {result}",
             stored_success=claim.expression if claim is not None and claim.expression in stored else "",
             reaction=self._reaction(run, failed, fault, self._usual),
-            retries=self._retries(run, failed),
+            retries=[*self._retries(run, failed), *self._restarts(run, steps, failed)],
             rerun=self._rerun(run, consequences),
             doubt=run.form.doubt if run.form else next(filter(None, doubts), ""),
             form=run.form.kind.__name__ if run.form else "",
@@ -180,6 +188,8 @@ class TrialBuilder:
             sent=text_of({**request.fields, "": request.path}),
             is_message=request.is_notification or is_message(request.path),
             is_guess=is_mere_guess(request),
+            is_deferred=request.is_deferred,
+            looks_up=looks_up_first(request),
             is_optional=any(fnmatchcase(name, glob) for glob in self._settings.best_effort),
             key=self._key(request),
             keeps_state=consequences.keeps_state(request),
@@ -280,44 +290,61 @@ class TrialBuilder:
             return Crash(bug.error, bug.text, place, is_in_handler, bug.is_certain, doubt)
         return None
 
-    def _retries(self, run: Run, failed: Step) -> Retries:
+    def _retries(self, run: Run, failed: Step) -> Iterator[Retries]:
+        """Yield the repetitions of the failed request."""
         first = run.failed_call
         if first is None or not failed.is_write:
-            return Retries()
+            return
         usual = sum(call.endpoint == first.endpoint for call in self._usual.calls)
         attempts = [call for call in run.calls[run.failed_index :] if call.endpoint == first.endpoint]
         earlier = sum(call.endpoint == first.endpoint for call in run.calls[: run.failed_index])
         is_repeated = len(failed.call.arrivals) > 1 or earlier + len(attempts) > usual
         if not is_repeated or len(attempts) < 2:
-            return Retries()
+            return
         if FAULTS[run.fault].applied is Application.NO:
-            return Retries(emptied=_emptied_field(first, attempts[1]))
-        copies = [call for call in attempts if self._is_copy(call, first)]
+            yield Retries(failed, emptied=_emptied_field(first, attempts[1]))
+        elif (retries := self._copies(run, failed, first)) is not None:
+            yield retries
+
+    def _restarts(self, run: Run, steps: Sequence[Step], failed: Step) -> Iterator[Retries]:
+        """Yield the earlier writes that the code makes again, as a retry of several steps does."""
+        usual = Counter(call.point.operation for call in self._usual.calls)
+        surplus = Counter(step.name for step in steps if step.stays) - usual
+        requests = {call.event.call: call for call in run.calls if call.event is not None}
+        for step in steps[: failed.call.index]:
+            if step.stays and step.kind is not Kind.COMMIT and surplus.pop(step.name, 0):
+                yield from filter(None, [self._copies(run, step, requests[step.call.index])])
+
+    def _copies(self, run: Run, step: Step, first: Call) -> Retries | None:
+        later = list(dropwhile(lambda call: call is not first, run.calls))[1:]
+        copies = [call for call in later if call.endpoint == first.endpoint and self._is_copy(call, first)]
         if not copies or first.failure or first.request.target.method in {"PUT", "PATCH", "DELETE"}:
-            return Retries()
-        return Retries(1 + len(copies), self._why_harmless(run, failed, first))
+            return None
+        # The call before the first copy may ask whether it is needed.
+        previous = [first, *takewhile(lambda call: call is not copies[0], later)][-1]
+        is_look_up = previous.address == first.address and not previous.is_write and not previous.keeps_state
+        excuse = "the code looks it up first, and the test's response to that is canned" if is_look_up else ""
+        return Retries(step, 1 + len(copies), self.why_harmless(first) or excuse)
 
     def _is_copy(self, call: Call, first: Call) -> bool:
         """Whether the application's own retry makes a service apply a request again."""
         assert call.event is not None
         assert first.event is not None
-        if call is first or call.event.retried_by == "sdk" or (call.keeps_state and call.failure):
+        if call.event.retried_by == "sdk" or (call.keeps_state and call.failure):
             return False
         if self._key(first) is not None:
             return self._key(call) != self._key(first) and call.callers == first.callers
         return call.event.args == first.event.args
 
-    def _why_harmless(self, run: Run, failed: Step, first: Call) -> str:
-        declared = self._declared(first)
-        guarantees = (kind for glob, kind in self._settings.delivery if fnmatchcase(failed.name, glob))
+    def why_harmless(self, call: Call) -> str:
+        """Return why a second copy of a write may do no harm, by its declaration or else by a guess."""
+        declared, name = self._declared(call), call.point.operation
+        guarantees = (kind for glob, kind in self._settings.delivery if fnmatchcase(name, glob))
         if next(guarantees, "") == "at-least-once":
             return "delivery= accepts that"
         if declared is not None and declared.upsert:
-            return why_repeatable(first) or "it is taken to be idempotent"
-        following = run.calls[(run.failed_index or 0) + 1]
-        if following.address == first.address and not following.is_write and not following.keeps_state:
-            return "the code looks it up first, and the test's response to that is canned"
-        return why_repeatable(first)
+            return why_repeatable(call) or "it is taken to be idempotent"
+        return why_repeatable(call)
 
     def _rerun(self, run: Run, consequences: RecordedConsequences) -> Rerun | None:
         again = run.again

@@ -254,8 +254,10 @@ class UndeclaredServices(Dispatcher):
             route = safe_route(target.method, path, ids)
             arguments = decoded.delivery.args
             self._arguments.append(arguments)
+            is_queued = is_in_queued_task()
+            is_deferred = is_queued and self._watcher.is_in_enqueued_task()
             self._calls[id(arguments)] = Call(
-                address, path, route, request, callers, is_in_queued_task(), ids
+                address, path, route, request, callers, is_queued, is_deferred, ids
             )
         return decoded
 

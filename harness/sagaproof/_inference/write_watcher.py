@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from functools import lru_cache, partial
+from itertools import dropwhile
 from pathlib import Path
 from types import CodeType, FrameType, FunctionType
 from typing import Any, Final, NamedTuple, NoReturn
@@ -137,9 +138,11 @@ def looks_like_read(target: Target) -> bool:
 
 def is_in_queued_task() -> bool:
     """Whether the caller runs in the task of a queue. Tests often run one at once, where it is enqueued."""
-    frames = _frames(inspect.currentframe())
-    modules = [str(frame.f_globals.get("__name__")) for frame in frames]
-    return any(module.startswith(_TASK_RUNNERS) for module in modules)
+    return any(map(_runs_task, _frames(inspect.currentframe())))
+
+
+def _runs_task(frame: FrameType) -> bool:
+    return str(frame.f_globals.get("__name__")).startswith(_TASK_RUNNERS)
 
 
 def is_secret(text: str) -> bool:
@@ -270,6 +273,11 @@ class WriteWatcher:
         """Return the functions of the application on the stack, innermost first."""
         frames = filter(self.is_application, reversed(_frames(inspect.currentframe())))
         return tuple(map(_caller_of, frames))
+
+    def is_in_enqueued_task(self) -> bool:
+        """Whether the application itself has enqueued the task in which the caller runs."""
+        frames = _frames(inspect.currentframe())
+        return any(map(_runs_task, dropwhile(lambda frame: not self.is_application(frame), frames)))
 
     def failing(self, target: Target, client: Client) -> NoReturn:
         """Never called, because `wants` is always false."""

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
-from types import FrameType
+from types import FrameType, FunctionType
 from typing import Any, Final, NamedTuple
 
 from sagaproof._intercept.failures import Client, client_of
@@ -17,8 +17,9 @@ from sagaproof._intercept.failures.hooks import after_hooks
 from sagaproof._intercept.failures.streams import consume
 from sagaproof._intercept.failures.wrapper import Form
 from sagaproof._intercept.interceptors import RUN_STATE
+from sagaproof._intercept.mocks.effects import is_stub
 from sagaproof._intercept.mocks.http import HttpCall
-from sagaproof._intercept.mocks.origins import Origin
+from sagaproof._intercept.mocks.origins import Origin, is_installed, unwrapped
 from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._wire.messages import Failure, Outcome, Request, Response, Returned, Target
 from sagaproof._wire.normalize import is_mock
@@ -158,6 +159,15 @@ def fails_like_a_client(request: Request) -> bool:
     call = getattr(request.send, "__self__", None)
     client = call.client if isinstance(call, FunctionCall) else None
     return client is not None and client.wrapper is not None and not client.assumed
+
+
+def source_behind(request: Request) -> FunctionType | None:
+    """Return the function of the project that a mocked call stands for, if it is known."""
+    call = getattr(request.send, "__self__", None)
+    real = unwrapped(call.origin.real) if isinstance(call, FunctionCall) and call.origin else None
+    if not isinstance(real, FunctionType) or is_installed(real.__module__) or is_stub(real):
+        return None
+    return real
 
 
 def doubts() -> dict[int | None, str]:

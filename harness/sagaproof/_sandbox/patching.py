@@ -58,6 +58,8 @@ class Patches:
         if hasattr(type(owner), "mock_add_spec"):
             return  # the test has replaced the whole class, and the calls of a Mock are intercepted anyway
         original = require(owner, name)
+        if inspect.isclass(owner) and hasattr(type(original), "mock_add_spec"):
+            return  # a wrapper would be bound, and pass the instance on to a Mock that expects none
         self._patched[owner, name] = None
         if getattr(original, _MARK, (None, None))[:2] == (original, around):
             return

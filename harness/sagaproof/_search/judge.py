@@ -13,8 +13,9 @@ from sagaproof._checks.catalogue import TRAITS
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.outcome import with_logged_failure
 from sagaproof._checks.fate.policy import Caveat, Policy, Suspicion
+from sagaproof._checks.mistakes import Mistake
 from sagaproof._checks.protocol import Facts, RunCheck, RunName, State, Verdict, verdict_of
-from sagaproof._checks.rules.scope import is_compared, is_left_to_rules, with_rollback_as_failure
+from sagaproof._checks.rules.scope import Ruled, is_compared, is_left_to_rules, with_rollback_as_failure
 from sagaproof._model.event import Responded
 from sagaproof._model.history import History, amended
 from sagaproof._model.interleaving import Saga, is_preempted, sagas_of
@@ -62,7 +63,7 @@ class Judge:
         settings: Settings,
         sometimes: Sequence[Sometimes] = (),
         on_error: Callable[[str, RunName | None], None] | None = None,
-        ruled: Container[tuple[str, str]] | None = None,
+        ruled: Ruled | None = None,
     ) -> None:
         self._ruled = ruled if settings.level == "basic" else None
         self.policy = policy_of(settings)
@@ -87,7 +88,7 @@ class Judge:
         """Apply the run checks to a history. What rests on the guessed form of a failure is a warning."""
         verdicts, doubted = self._judge_whole(history), doubted_failures(history)
         if verdicts.violations and self._has_rules(history):
-            verdicts = verdicts._replace(violations=self._not_ruled(history, verdicts.violations))
+            verdicts = self._not_ruled(history, verdicts)
         self.has_doubts |= bool(doubted)
         if not doubted or not verdicts.violations:
             return verdicts
@@ -97,16 +98,21 @@ class Judge:
     def _has_rules(self, history: History) -> bool:
         return self._ruled is not None and is_compared(history)
 
-    def _not_ruled(self, history: History, violations: dict[str, Verdict]) -> dict[str, Verdict]:
+    def _not_ruled(self, history: History, verdicts: Verdicts) -> Verdicts:
         """Leave out the violations on which the rules have given their own verdict."""
-        own = {slug: verdict for slug, verdict in violations.items() if not is_left_to_rules(slug, history)}
+        assert self._ruled is not None
+        own = {slug: one for slug, one in verdicts.violations.items() if not is_left_to_rules(slug, history)}
+        warnings = []
         for slug, cause in zip(list(own), self.diagnose(history, own), strict=True):
-            is_symptom = slug in TRAITS and (
-                TRAITS[slug].shows == "leftover" or TRAITS[slug].mistake == cause.mistake
-            )
-            if is_symptom and (cause.mistake, cause.step) in (self._ruled or ()):
+            traits = TRAITS.get(slug)
+            if traits is None or (traits.shows != "leftover" and traits.mistake != cause.mistake):
+                continue
+            if (cause.mistake, cause.step) in self._ruled.judged:
                 del own[slug]
-        return own
+            elif cause.mistake == Mistake.DUPLICATE_WRITE and cause.step in self._ruled.repeatable:
+                del own[slug]
+                warnings.append(Suspicion("duplicate", cause.step))
+        return Verdicts(own, verdicts.passed, () if own else tuple(warnings))
 
     def _judge_whole(self, history: History) -> Verdicts:
         if not history.is_interleaved:

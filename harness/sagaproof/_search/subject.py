@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from sagaproof._checks.campaign_check import Check
+from sagaproof._checks.rules.scope import Ruled
 from sagaproof._coverage.results import CodeFound
 from sagaproof._drivers.existing_test import HostedTest
 from sagaproof._drivers.protocol import Driver, engine_of
@@ -37,8 +38,7 @@ class Subject:
     """A saga with its driver, systems and checks.
 
     `hosts` gives a system additional host names. Each of `patterns` should match an operation. `warnings`
-    are about settings without an effect. If the rules that compare runs have judged the saga, `ruled` has the
-    mistakes on which they have the last word, each with its step.
+    are about settings without an effect. `ruled` is set if the rules that compare runs have judged the saga.
     """
 
     name: str
@@ -54,7 +54,7 @@ class Subject:
     host: HostedTest | None = None
     patterns: tuple[Pattern, ...] = ()
     warnings: tuple[str, ...] = ()
-    ruled: frozenset[tuple[str, str]] | None = None
+    ruled: Ruled | None = None
 
     def all_scripts(self) -> Iterator[Script]:
         """Each script, followed by its variants that are abandoned after each call."""

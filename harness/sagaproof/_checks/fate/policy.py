@@ -68,18 +68,20 @@ class Caveat(NamedTuple):
 
 
 class Suspicion(Caveat):
-    """A violation that is only a warning, because it rests on a guess about how a mock fails."""
+    """A violation that is only a warning, because it rests on a guess: how a mock fails, or what a copy does."""
 
     __slots__ = ()
 
     @property
     def text(self) -> str:
         """The warning as a sentence."""
+        if self.kind == "duplicate":
+            return f"a retry can apply {self.operation} twice, but nothing shows that it creates anything"
         return f"a failure of {self.operation} is mishandled if it has the assumed form"
 
     def __eq__(self, other: object) -> bool:
         """It does not replace another warning about its operation."""
-        return isinstance(other, Suspicion) and other.operation == self.operation
+        return isinstance(other, Suspicion) and super().__eq__(other)
 
     def __hash__(self) -> int:
         return hash(self.operation)

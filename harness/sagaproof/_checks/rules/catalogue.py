@@ -11,13 +11,17 @@ from sagaproof._checks.rules.trial import Harm, Trial, Trials
 
 
 class Rule(NamedTuple):
-    """A rule. Reports list it like a check. Its `title` and its `fix` replace those of its mistake."""
+    """A rule. Reports list it like a check. Its `title` and its `fix` replace those of its mistake.
+
+    It `needs_caller` if its evidence includes what the action's caller gets or does next.
+    """
 
     slug: str
     find: Callable[[Trial, Trials], Iterator[Harm]]
     mistake: Mistake
     title: str
     fix: str
+    needs_caller: bool = False
 
 
 _RULES: Final = (
@@ -34,6 +38,7 @@ _RULES: Final = (
         Mistake.MISSING_COMPENSATION,
         "{} is compensated after some failures only",
         "Let the handler that compensates {operations} cover this call and this kind of error too.",
+        needs_caller=True,
     ),
     Rule(
         "orphan",
@@ -42,6 +47,7 @@ _RULES: Final = (
         "{} is not compensated when the saga fails",
         "If a later call fails, delete what {operations} has created, or store or log its id. Or let a "
         "second attempt find it and go on.",
+        needs_caller=True,
     ),
     Rule(
         "lost-work",
@@ -50,6 +56,7 @@ _RULES: Final = (
         "after a failure of {}, no second attempt finishes the work",
         "Mark the work as done only after {operations} has succeeded, or let each attempt check each step "
         "and make those that are missing.",
+        needs_caller=True,
     ),
     Rule(
         "early-removal",
@@ -95,6 +102,7 @@ _RULES: Final = (
         "the saga reports success although {} failed",
         "Let a failure of {operations} change the result or the exit code. If it is an optional step beside "
         "other work, log it.",
+        needs_caller=True,
     ),
     Rule(
         "failed-read",
@@ -109,6 +117,7 @@ _RULES: Final = (
         Mistake.FALSE_FAILURE,
         "an error status of {} is handled, but a connection error is not",
         "Handle a timeout and a refused connection of {operations} like its error statuses.",
+        needs_caller=True,
     ),
 )
 
@@ -152,7 +161,17 @@ def rulings_of(trials: Trials) -> list[Ruling]:
     ]
     for trial in trials.clean_ups:
         found += [Ruling(_CLEAN_UP, trial, harm) for harm in _CLEAN_UP.find(trial, trials)]
-    return [_weighed(ruling, found, trials) for ruling in found]
+    return [_across_queue(_weighed(ruling, found, trials)) for ruling in found]
+
+
+def _across_queue(ruling: Ruling) -> Ruling:
+    """Make a warning of what depends on the test running a queued task at once."""
+    rule, trial, harm = ruling
+    is_within_task = harm.step is not trial.failed and harm.step.is_deferred
+    if not (rule.needs_caller and trial.failed.is_deferred and ruling.is_problem) or is_within_task:
+        return ruling
+    excuse = f"in production, a worker makes {trial.failed.name} after the action has ended"
+    return ruling._replace(harm=harm._replace(excuse=excuse))
 
 
 def _weighed(ruling: Ruling, found: list[Ruling], trials: Trials) -> Ruling:

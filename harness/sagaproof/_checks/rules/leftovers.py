@@ -97,7 +97,7 @@ def _why_no_orphan(step: Step, trial: Trial) -> str:
         return "it is named like a message, which is irreversible"
     if trial.error_path:
         return f"{trial.error_path[0].name} may deal with it"
-    if _is_looked_up(step, trial):
+    if step.looks_up or _is_looked_up(step, trial):
         return "the code looks it up first, so a second attempt may find it"
     if trial.failed.service == step.service and completes_draft(trial.failed.name):
         return f"{trial.failed.name} is named like the completion of a draft, which the service expects"
@@ -203,14 +203,14 @@ def _why_not_needed(trial: Trial, rerun: Rerun, work: list[Step]) -> str:
 
 def duplicate(trial: Trial, _trials: Trials) -> Iterator[Harm]:
     """Find a write that the code repeats after it was applied, without the same key."""
-    failed, retries = trial.failed, trial.retries
-    if retries.copies < 2:
-        return
-    key = "with another idempotency key" if failed.key else "without an idempotency key"
-    says = f"{failed.name} was applied although it failed, and the code sent it again {key}"
-    yield Harm(
-        failed, says, retries.excuse, guess=f"the real service applies {failed.name} again if it is repeated"
-    )
+    for step, copies, excuse, _ in trial.retries:
+        if copies < 2:
+            continue
+        key = "with another idempotency key" if step.key else "without an idempotency key"
+        says = f"{step.name} was applied although it failed, and the code sent it again {key}"
+        if step is not trial.failed:
+            says = f"{step.name} has succeeded, but after {trial.failed.name} fails it is sent again {key}"
+        yield Harm(step, says, excuse, guess=f"the real service applies {step.name} again if it is repeated")
 
 
 def lost_data(trial: Trial, trials: Trials) -> Iterator[Harm]:
@@ -254,8 +254,8 @@ def _lost_record(trial: Trial) -> Iterator[Harm]:
 
 def emptied_retry(trial: Trial, _trials: Trials) -> Iterator[Harm]:
     """Find a retry that sends a stream which the first attempt has used up."""
-    if field := trial.retries.emptied:
-        failed = trial.failed
+    failed = trial.failed
+    for field in (retries.emptied for retries in trial.retries if retries.emptied):
         # The function that sends the stream is the one to rewind it, whoever calls it again.
         place = failed.frames[-1].place if failed.frames else ""
         yield Harm(failed, f"{failed.name} is repeated, but this time its {field} is empty", place=place)

@@ -6,7 +6,7 @@ without a step on purpose, and only a comparison of its runs can tell.
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
 from sagaproof._checks.catalogue import TRAITS
 from sagaproof._checks.mistakes import Mistake
@@ -27,6 +27,17 @@ _ABOUT_THE_OUTCOME: Final = frozenset(
         Mistake.ROWS_LEFT,
     }
 )
+
+
+class Ruled(NamedTuple):
+    """The result of the rules, for the checks.
+
+    `judged` has the mistakes on which the rules have the last word, each with its step. A duplicate of a
+    `repeatable` step is only a warning.
+    """
+
+    judged: frozenset[tuple[str, str]]
+    repeatable: frozenset[str]
 
 
 def is_compared(history: History) -> bool:

@@ -49,6 +49,8 @@ class Step:
         deleted: The values of the rows that a commit deletes.
         is_message: Whether it is named like a message to a person or a queue.
         is_guess: Whether nothing but a guess says that it writes to another system.
+        is_deferred: Whether a task that the action has enqueued makes it, and so a worker in production.
+        looks_up: Whether it is a mock of a function that looks for its object before it creates one.
         is_optional: Whether the test lists it in `best_effort=`.
         key: Its idempotency key, if it has one.
         keeps_state: Whether its backend remembers it, so that a second attempt can meet it.
@@ -66,6 +68,8 @@ class Step:
     deleted: str = ""
     is_message: bool = False
     is_guess: bool = False
+    is_deferred: bool = False
+    looks_up: bool = False
     is_optional: bool = False
     key: object = None
     keeps_state: bool = False
@@ -142,12 +146,13 @@ class Reaction(NamedTuple):
 
 
 class Retries(NamedTuple):
-    """The effect of the application's repetitions of the failed request.
+    """The effect of the application's repetitions of a request: the failed one, or an earlier one.
 
     `copies` counts those that a service would apply. `excuse` says why that may do no harm. `emptied` names a
     field that has lost its content since the first attempt.
     """
 
+    step: Step
     copies: int = 0
     excuse: str = ""
     emptied: str = ""
@@ -175,7 +180,7 @@ class Trial:
         result: The same in words, such as "returns 0".
         stored_success: A state of an argument that means success, and that it has reached after the failure.
         reaction: What else the application does.
-        retries: How it repeats the failed request.
+        retries: The writes that it repeats.
         rerun: The second attempt, if the test's mocks allow one.
         doubt: Why the run depends on a guess about the way in which a mock fails.
         form: The exception that the mock raises, if that was taken from a handler around the call.
@@ -190,7 +195,7 @@ class Trial:
     result: str
     stored_success: str
     reaction: Reaction
-    retries: Retries
+    retries: Sequence[Retries]
     rerun: Rerun | None
     doubt: str
     form: str

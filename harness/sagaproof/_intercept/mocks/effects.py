@@ -117,7 +117,7 @@ def _evidence(origin: Origin, call: SourceCall) -> bool | tuple[FunctionType, ty
         return False
     is_library = known is not None and is_installed(module_name(known))
     owner = origin.owner if inspect.isclass(origin.owner) else type(origin.owner)
-    body = (real, owner) if isinstance(real, FunctionType) and not _is_stub(real) else None
+    body = (real, owner) if isinstance(real, FunctionType) and not is_stub(real) else None
     if body and not is_library:
         return body
     if name in HTTP_WRITES and (PATH.match(call.text) or (real is None and name != "delete")):
@@ -184,7 +184,8 @@ def _callees(function: FunctionType, cls: type | None) -> Iterator[tuple[Origin,
                 yield passed, SourceCall()
 
 
-def _is_stub(function: FunctionType) -> bool:
+@lru_cache(maxsize=1024)
+def is_stub(function: FunctionType) -> bool:
     """Whether a function leaves its work to a subclass or a decorator."""
     steps = dis.get_instructions(function)
     is_empty = all(step.argval is None for step in steps if step.opname.startswith(("LOAD", "RETURN")))
