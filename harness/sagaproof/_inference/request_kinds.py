@@ -69,23 +69,23 @@ def is_mere_guess(call: Call) -> bool:
         return call.is_write
     if not is_guessed_write(call.request.target) or fails_like_a_client(call.request):
         return False
-    # A verb counts only if there is no source to read, and something is sent: `order.save()` sends nothing.
-    has_arguments = any(leaves(plain(call.fields)))
-    return not (verb_of(call.path) and has_arguments and source_behind(call.request) is None)
+    # A verb counts only if something is sent: `order.save()` sends nothing.
+    return not (verb_of(call.path) and any(leaves(plain(call.fields))))
 
 
-def looks_up_first(call: Call) -> bool:
-    """Whether the source of a mocked function reads the kind of its object, or expects a conflict."""
+def why_nothing_new(call: Call) -> str:
+    """Return what the source of a mocked function says against each call of it creating an object."""
     function = source_behind(call.request)
     if function is None:
-        return False
+        return ""
+    if is_guessed_write(call.request.target) and not fails_like_a_client(call.request):
+        return f"the source of {function.__name__} shows no request"
     subject = nouns_of(function.__name__)
-    return any(
-        meaning_of_error(name) == "conflict"
-        or verb_of(name) == "upsert"
-        or (effect_of(name) is Effect.READ and subject & nouns_of(name))
-        for name in function.__code__.co_names
-    )
+    for name in function.__code__.co_names:
+        is_look_up = effect_of(name) is Effect.READ and subject & nouns_of(name)
+        if is_look_up or verb_of(name) == "upsert" or meaning_of_error(name) == "conflict":
+            return f"{function.__name__} uses {name}, so a second attempt may find the object"
+    return ""
 
 
 def _has_amount(call: Call) -> bool:

@@ -30,7 +30,7 @@ from sagaproof._inference.request_kinds import (
     is_mere_guess,
     key_of,
     kind_of,
-    looks_up_first,
+    why_nothing_new,
     why_repeatable,
 )
 from sagaproof._inference.snapshots import changes, text_of
@@ -189,7 +189,7 @@ class TrialBuilder:
             is_message=request.is_notification or is_message(request.path),
             is_guess=is_mere_guess(request),
             is_deferred=request.is_deferred,
-            looks_up=looks_up_first(request),
+            why_nothing_new=why_nothing_new(request) if kind is Kind.CREATION else "",
             is_optional=any(fnmatchcase(name, glob) for glob in self._settings.best_effort),
             key=self._key(request),
             keeps_state=consequences.keeps_state(request),

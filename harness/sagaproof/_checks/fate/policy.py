@@ -68,7 +68,7 @@ class Caveat(NamedTuple):
 
 
 class Suspicion(Caveat):
-    """A violation that is only a warning, because it rests on a guess: how a mock fails, or what a copy does."""
+    """A violation that rests on a guess, and is only a warning: how a mock fails, or what a copy does."""
 
     __slots__ = ()
 

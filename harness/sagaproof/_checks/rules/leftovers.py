@@ -97,7 +97,9 @@ def _why_no_orphan(step: Step, trial: Trial) -> str:
         return "it is named like a message, which is irreversible"
     if trial.error_path:
         return f"{trial.error_path[0].name} may deal with it"
-    if step.looks_up or _is_looked_up(step, trial):
+    if step.why_nothing_new:
+        return step.why_nothing_new
+    if _is_looked_up(step, trial):
         return "the code looks it up first, so a second attempt may find it"
     if trial.failed.service == step.service and completes_draft(trial.failed.name):
         return f"{trial.failed.name} is named like the completion of a draft, which the service expects"
@@ -126,7 +128,7 @@ def skipped_undo(trial: Trial, trials: Trials) -> Iterator[Harm]:
         other = _undone_in(step, trials)
         if other is None or step.kind is Kind.COMMIT or _is_completed_by_rerun(step, trial):
             continue
-        if _is_held_back(trial, trials):
+        if _is_held_back(trial, trials) or _may_fail_its_undo(trial, other):
             return
         says = (
             f"{step.name} stays if {failed.name} fails ({trial.fault.name}), although the code undoes it if "
@@ -141,6 +143,12 @@ def _is_held_back(trial: Trial, trials: Trials) -> bool:
     if trial.fault.name != "refused" or not trial.failed.is_write:
         return False
     return not any(other.fault.name == "503" and other.error_path for other in trials.failing(trial.failed))
+
+
+def _may_fail_its_undo(trial: Trial, other: Trial) -> bool:
+    """Whether the undo may be among the failed attempts. A fault also hits an equal restore."""
+    request = (trial.failed.name, trial.failed.call.first.args)
+    return any((undo.name, undo.call.first.args) == request for undo in other.error_path)
 
 
 def _is_completed_by_rerun(step: Step, trial: Trial) -> bool:

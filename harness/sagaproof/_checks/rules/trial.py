@@ -50,7 +50,7 @@ class Step:
         is_message: Whether it is named like a message to a person or a queue.
         is_guess: Whether nothing but a guess says that it writes to another system.
         is_deferred: Whether a task that the action has enqueued makes it, and so a worker in production.
-        looks_up: Whether it is a mock of a function that looks for its object before it creates one.
+        why_nothing_new: Why a mocked creation may leave no new object, by the source of the real function.
         is_optional: Whether the test lists it in `best_effort=`.
         key: Its idempotency key, if it has one.
         keeps_state: Whether its backend remembers it, so that a second attempt can meet it.
@@ -69,7 +69,7 @@ class Step:
     is_message: bool = False
     is_guess: bool = False
     is_deferred: bool = False
-    looks_up: bool = False
+    why_nothing_new: str = ""
     is_optional: bool = False
     key: object = None
     keeps_state: bool = False
