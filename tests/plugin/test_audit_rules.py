@@ -453,3 +453,48 @@ def test_a_call_that_sends_nothing_is_no_evidence_of_another_system(example, arg
     app = f"def run(client, order):\n    client.create_locker('ada')\n    order.save({arguments})"
     test = "import app\nfrom unittest.mock import Mock\ndef test_run(): app.run(Mock(), Mock())"
     assert verdict(example({"app": app, "test_app": test})) == expected
+
+
+@pytest.mark.parametrize(
+    ("body", "is_problem"), [({"ok": True}, True), ({"id": "re_1"}, True), ({"expires": "soon"}, False)]
+)
+def test_a_response_with_data_but_no_new_id_softens_a_duplicate(example, body, is_problem):
+    project_of(example, RETRY, 'send("POST", "gym.test/renewal")')
+    test = TEST.replace("app.run(", f'mocks.post("https://gym.test/renewal", json={body}); app.run(')
+    found = ["repeated-creation"]
+    assert verdict(example({"test_app": test})) == ((found, []) if is_problem else ([], found))
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    ("steps", "problems"), [(("DELETE", "STORE"), ["lost-work"]), (("STORE", "DELETE"), [])]
+)
+def test_work_whose_input_is_removed_is_lost_although_the_job_goes_on(example, steps, problems):
+    lines = {
+        "DELETE": 's3.delete_object(Bucket="gym", Key=item["Key"])',
+        "STORE": 'requests.put("https://gym.test/visits/1", timeout=5).raise_for_status()',
+    }
+    app = f"""
+        import logging, requests
+
+        def run(s3):
+            for item in s3.list_objects_v2(Bucket="gym").get("Contents", []):
+                try:
+                    {lines[steps[0]]}
+                    {lines[steps[1]]}
+                except Exception:
+                    logging.exception("skipped")
+            requests.put("https://gym.test/last-run", timeout=5).raise_for_status()
+    """
+    test = """
+        import app, boto3, moto, requests_mock
+
+        def test_run():
+            with moto.mock_aws(), requests_mock.Mocker() as mocks:
+                mocks.put(requests_mock.ANY, json={})
+                s3 = boto3.client("s3", region_name="us-east-1")
+                s3.create_bucket(Bucket="gym")
+                s3.put_object(Bucket="gym", Key="visit", Body=b"ada")
+                app.run(s3)
+    """
+    assert verdict(example({"app": app, "test_app": test}), apart=True)[0] == problems

@@ -12,6 +12,7 @@ from sagaproof._wire.aws import aws_operation
 from sagaproof._wire.messages import AWS, Effect
 from sagaproof._wire.normalize import is_mock, leaves, plain
 from sagaproof._words import (
+    STATUS_FIELDS,
     effect_of,
     is_idempotency_key,
     is_money_field,
@@ -124,11 +125,19 @@ def why_repeatable(call: Call) -> str:
         return "it is named like a notification, and a second one may be better than none"
     if shows_creation(call) or _has_amount(call):
         return ""
-    return _name_of_no_creation(call)
+    return _why_no_creation(call)
 
 
-def _name_of_no_creation(call: Call) -> str:
+def _shows_other_data(call: Call) -> bool:
+    """Whether the response to a request says more than how it went. A test often leaves it empty."""
+    body = None if call.response is None or not call.request.target.method else call.response.decoded()
+    return type(body) is dict and not body.keys() <= {*STATUS_FIELDS, "message"}
+
+
+def _why_no_creation(call: Call) -> str:
     target = call.request.target
+    if _shows_other_data(call) and not any(removals_of(call.path.rstrip("/").rpartition("/")[2])):
+        return "its response has data, but no new id"
     if is_mere_guess(call):
         return "nothing shows that it creates anything"
     if call.is_queued and not any(removals_of(call.path)):

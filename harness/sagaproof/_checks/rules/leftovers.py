@@ -184,7 +184,9 @@ def lost_work(trial: Trial, trials: Trials) -> Iterator[Harm]:
         return
     if failed.kind is Kind.COMMIT or failed.is_optional:
         return
-    lost, cause = work[0].name, causes[-1]
+    earlier = [step for step in causes if step.call.index < failed.call.index]
+    removals = [step for step in earlier if step.kind is Kind.REMOVAL]
+    lost, cause = work[0].name, (removals or earlier or causes)[-1]
     place = ordering_place(failed, cause)
     second = f"succeeds without {lost}"
     if rerun.outcome is Outcome.FAILURE:
@@ -192,13 +194,15 @@ def lost_work(trial: Trial, trials: Trials) -> Iterator[Harm]:
             return  # nothing shows that it fails because of what is left
         second = f"is stuck at {rerun.refused or 'its rows'} and never gets to {lost}"
     says = f"{cause.name} stays when {failed.name} fails, and a second attempt {second}"
-    yield Harm(failed, says, _why_not_needed(trial, rerun, work), place)
+    yield Harm(failed, says, _why_not_needed(trial, rerun, work, cause), place)
 
 
-def _why_not_needed(trial: Trial, rerun: Rerun, work: list[Step]) -> str:
+def _why_not_needed(trial: Trial, rerun: Rerun, work: list[Step], cause: Step) -> str:
     if trial.failed.is_guess:
         return f"{trial.failed.name} may reach no other system"
-    if trial.outcome is not Outcome.FAILURE and (trial.goes_on or rerun.outcome is not Outcome.SAME):
+    # Once its input is removed, the work is lost whether or not anybody tries again.
+    goes_on = trial.goes_on and cause.kind is not Kind.REMOVAL
+    if trial.outcome is not Outcome.FAILURE and (goes_on or rerun.outcome is not Outcome.SAME):
         return "the action goes on without it, and so nobody may try again"
     if not all(step.is_message for step in work):
         return ""
