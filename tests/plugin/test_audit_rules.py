@@ -261,6 +261,8 @@ def test_only_evidence_shows_that_a_failure_is_handled(example, handler, problem
         ("client.start_transfer('ada', cents=90)", True),
         ('send("POST", "gym.test/sms")', False),
         ('send("POST", "gym.test/labels")', False),
+        ('send("POST", "gym.test/towels/edit/blue")', False),
+        ('send("POST", "gym.test/edit/towels/create/blue")', True),
         ("client.start_sauna('ada')", False),
     ],
 )
@@ -498,3 +500,11 @@ def test_work_whose_input_is_removed_is_lost_although_the_job_goes_on(example, s
                 app.run(s3)
     """
     assert verdict(example({"app": app, "test_app": test}), apart=True)[0] == problems
+
+
+@pytest.mark.parametrize(("rest", "is_problem"), [(CLEAN, True), ("", False)])
+def test_an_escaping_connection_error_is_a_problem_only_if_it_has_a_consequence(example, rest, is_problem):
+    body = "try: send('PUT', 'doors.test/keys/ada')\nexcept requests.HTTPError: logging.error('no')\nHERE"
+    problems, warnings = verdict(project_of(example, body, rest))
+    assert "uneven-tolerance" in (problems if is_problem else warnings)
+    assert bool(problems) == is_problem

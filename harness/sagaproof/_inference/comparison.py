@@ -79,7 +79,7 @@ class Comparison:
 
     def ruled(self) -> Ruled:
         """Return what the checks of a campaign that follows leave to the rules."""
-        judged = set()
+        judged: set[tuple[str, str]] = set()
         for trial in self._trials.faulted:
             judged.update(
                 (Mistake.DUPLICATE_WRITE.value, one.step.name) for one in trial.retries if one.copies

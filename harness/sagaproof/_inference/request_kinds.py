@@ -135,8 +135,11 @@ def _shows_other_data(call: Call) -> bool:
 
 
 def _why_no_creation(call: Call) -> str:
-    target = call.request.target
-    if _shows_other_data(call) and not any(removals_of(call.path.rstrip("/").rpartition("/")[2])):
+    # The verb of a route may come before its object, as in `/dns/delete/example.com`.
+    verb = next(filter(verb_of, reversed(call.route.split("/")[1:])), "")
+    if is_repeatable(verb):
+        return "it is named like an update"
+    if _shows_other_data(call) and not any(removals_of(verb)):
         return "its response has data, but no new id"
     if is_mere_guess(call):
         return "nothing shows that it creates anything"
@@ -144,8 +147,12 @@ def _why_no_creation(call: Call) -> str:
         return "a task delivers it at least once, and nothing shows that it creates anything"
     if is_relation(call.route):
         return "it is named like a relation, which exists only once"
-    # The path of a POST often has no verb, but the function that sends it does.
-    for caller in call.callers if target.method else ():
+    return _name_of_harmless_caller(call)
+
+
+def _name_of_harmless_caller(call: Call) -> str:
+    """The path of a POST often has no verb, but the function that sends it does."""
+    for caller in call.callers if call.request.target.method else ():
         name = caller.code.co_name
         effect = Effect.READ if is_question(name) else effect_of(name)
         if effect is not Effect.UNKNOWN and nouns_of(name) & nouns_of(call.route):

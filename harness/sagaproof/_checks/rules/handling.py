@@ -149,14 +149,20 @@ def uneven_tolerance(trial: Trial, trials: Trials) -> Iterator[Harm]:
         excuse = ""
         if other.error_path:
             says += f" and skips {other.error_path[0].name}"
-        elif other.outcome is Outcome.FAILURE:
-            excuse = "the caller learns of the failure either way"
-        elif left:
+        elif left and other.outcome is not Outcome.FAILURE:
             says += f" and fails the action, although {left[0]} has succeeded"
-        elif not other.reaction.is_caught:
-            excuse = "the code catches no exception there, and may leave those to its caller"
+        else:
+            excuse = _why_no_difference(other)
         if not any(step.state is State.UNDONE for step in other.before):  # that is a skipped undo
             yield Harm(failed, says, excuse, other.reaction.handler)
+
+
+def _why_no_difference(handled: Trial) -> str:
+    if handled.outcome is Outcome.FAILURE:
+        return "the caller learns of the failure either way"
+    if not handled.reaction.is_caught:
+        return "the code catches no exception there, and may leave those to its caller"
+    return "" if handled.goes_on else "nothing stays, and no other work is skipped"
 
 
 def _escapes(trial: Trial) -> bool:
