@@ -14,6 +14,7 @@ from sagaproof._intercept.clients.aiohttp import _bytes_of
 from sagaproof._intercept.databases.django_atomic import django_connections
 from sagaproof._intercept.socket_addresses import loopback_aliases
 from sagaproof._sandbox.wall_clock import patch_freezegun
+from sagaproof._sandbox.watchdog import SignalAlarm, Watchdog
 
 UNCHECKED = 'def run():\n    requests.post(f"{URL}/orders", timeout=5)'
 
@@ -205,3 +206,97 @@ def test_a_mock_that_a_decorator_has_made_forgets_the_calls_of_earlier_runs(exam
     """
     app = "class Client: ...\ndef run(): Client().create_locker('ada')"
     example({"app": app, "test_app": test}).run(*AUDIT).came_to(0, passed=1).audited(sites=1)
+
+
+def test_a_client_can_be_patched_through_a_werkzeug_proxy(example):
+    app = """
+        from werkzeug.local import LocalProxy
+
+        class Client:
+            def create_locker(self, name): ...
+
+        real = Client()
+        client = LocalProxy(lambda: real)
+
+        def run(): client.create_locker("ada")
+    """
+    test = """
+        from unittest.mock import patch
+        import app
+
+        def test_run():
+            with patch("app.client.create_locker"):
+                app.run()
+    """
+    example({"app": app, "test_app": test}).run(*AUDIT).came_to(0, passed=1).audited(sites=1)
+
+
+@pytest.mark.parametrize(
+    ("version", "has_timer"), [("3.1.12", False), ("3.1.13", True), ("3.2.0.dev1", True)]
+)
+def test_a_psycopg_that_a_signal_would_interrupt_gets_none(monkeypatch, version, has_timer):
+    started = []
+    monkeypatch.setitem(sys.modules, "psycopg", SimpleNamespace(__version__=version))
+    monkeypatch.setattr(SignalAlarm, "is_free", lambda: True)
+    monkeypatch.setattr(SignalAlarm, "start", lambda _: started.append(version))
+    with Watchdog():
+        assert bool(started) == has_timer
+
+
+def test_an_argument_is_described_while_its_test_is_set_up(example):
+    test = """
+        from unittest.mock import Mock
+        import app, pytest
+
+        class Member:
+            def __str__(self):
+                return self.row["name"]
+
+        @pytest.fixture
+        def member():
+            member = Member()
+            member.row = {"name": "ada"}
+            yield member
+            member.row.clear()
+
+        def test_run(member):
+            app.run(Mock(), member)
+    """
+    app = "def run(client, member):\n    client.create_locker(member)\n    client.add_key(member)"
+    example({"app": app, "test_app": test}).run(*AUDIT).audited(sites=2, unexplored=0)
+
+
+def test_a_rate_limit_that_the_code_names_reaches_a_mock(example):
+    app = """
+        def run(client):
+            try:
+                client.create_locker("ada")
+            except Exception as error:
+                if getattr(error, "status", 0) == 429:
+                    return "later"
+                raise
+    """
+    test = "import app\nfrom unittest.mock import Mock\ndef test_run(): app.run(Mock())"
+    ran = example({"app": app, "test_app": test}).run(*AUDIT, "--saga-report=out")
+    assert "429-bare" in ran.does_not_say("cannot be injected").text("out/report.json")
+
+
+def test_items_with_random_names_are_no_copies_of_each_other(example):
+    app = """
+        import logging
+
+        def run(client, names):
+            for name in names:
+                try:
+                    client.create_locker(name)
+                except Exception:
+                    logging.exception("no locker")
+    """
+    test = """
+        from unittest.mock import Mock
+        import app, os
+
+        def test_run():
+            app.run(Mock(), [os.urandom(8).hex() for _ in range(3)])
+    """
+    example({"app": app, "test_app": test}).run(*AUDIT).audited(problems=0, sites=1)

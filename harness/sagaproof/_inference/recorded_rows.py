@@ -196,7 +196,7 @@ def _replays(calls: list[Call]) -> Iterator[int]:
     for call in calls:
         if call.response is None or not call.is_write or (key := key_of(call)) is None:
             continue
-        request = (call.address, call.path, key, plain(call.fields))
+        request = (call.address, call.path, key, call.data)
         if request in applied:
             yield id(call)
         elif not call.failure:

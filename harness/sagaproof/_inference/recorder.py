@@ -26,6 +26,8 @@ from sagaproof._inference.recording import (
 from sagaproof._inference.request_kinds import kind_of
 from sagaproof._inference.write_watcher import SeenWrite, is_plain_read
 from sagaproof._model.event import Called, Responded
+from sagaproof._model.fault import can_forward
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.notice import Notice
 from sagaproof._model.plan import EMPTY, Injection, Plan
@@ -231,7 +233,10 @@ def _other_errors(run: Run, call: Call, fault_free: Run) -> Iterator[tuple[str, 
     )
     if is_creation and run.meets_handler:
         statuses.add(409)
-    yield from ((str(status), None) for status in sorted(statuses))
+    operation = run.history.operations[call.point.operation]
+    for status in map(str, sorted(statuses)):
+        # A call that is no HTTP request has no Retry-After header.
+        yield (status if can_forward(FAULTS[status], operation) else f"{status}-bare"), None
     codes = sorted(one for one in constants if isinstance(one, str) and meaning_of_error(one) == "conflict")
     is_doubtful = any(response.doubt for response in run.history.of(Responded))
     for kind in run.passed_by[:_FORMS_MAX]:

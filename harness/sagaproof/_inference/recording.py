@@ -17,6 +17,7 @@ from sagaproof._model.notice import Notice
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Point
 from sagaproof._wire.messages import Request, Response
+from sagaproof._wire.normalize import plain
 from sagaproof._words import is_notification, is_repeatable
 
 REJECTION: Final = "422"
@@ -38,13 +39,15 @@ class Call:
     queue made it, and `is_deferred` if the action has enqueued that task. `event` is its attempt in the
     history. `ids` are the segments of its path that change from run to run, and the login name. Its backend
     `keeps_state` if that is known without comparing responses. It `creates` if a request to its route has
-    had the status 201.
+    had the status 201. `params` are the arguments of a function as JSON values, taken at the time: after the
+    run, an object may have changed, or need a database to describe itself.
     """
 
     address: str
     path: str
     route: str
     request: Request
+    params: Any
     callers: tuple[Caller, ...] = ()
     is_queued: bool = False
     is_deferred: bool = False
@@ -66,6 +69,11 @@ class Call:
     def fields(self) -> dict[str, Any]:
         """The arguments of its request."""
         return self.request.fields()
+
+    @cached_property
+    def data(self) -> Any:
+        """The same as JSON values."""
+        return plain(self.fields) if self.params is None else self.params
 
     @property
     def endpoint(self) -> tuple[str, str]:

@@ -10,7 +10,7 @@ from sagaproof._inference.write_watcher import is_guessed_write, looks_like_read
 from sagaproof._intercept.function_calls import fails_like_a_client, source_behind
 from sagaproof._wire.aws import aws_operation
 from sagaproof._wire.messages import AWS, Effect
-from sagaproof._wire.normalize import is_mock, leaves, plain
+from sagaproof._wire.normalize import is_mock, leaves
 from sagaproof._words import (
     STATUS_FIELDS,
     effect_of,
@@ -71,7 +71,7 @@ def is_mere_guess(call: Call) -> bool:
     if not is_guessed_write(call.request.target) or fails_like_a_client(call.request):
         return False
     # A verb counts only if something is sent: `order.save()` sends nothing.
-    return not (verb_of(call.path) and any(leaves(plain(call.fields))))
+    return not (verb_of(call.path) and any(leaves(call.data)))
 
 
 def why_nothing_new(call: Call) -> str:

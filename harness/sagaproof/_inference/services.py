@@ -15,7 +15,6 @@ from sagaproof._inference.write_watcher import is_plain_read
 from sagaproof._intercept.failures.evidence import OF_SUITE
 from sagaproof._intercept.function_calls import evidence_for
 from sagaproof._wire.messages import AWS
-from sagaproof._wire.normalize import plain
 from sagaproof._words import is_about_messages, is_alert, is_idempotency_key, is_message, is_undo
 
 _AWS_UPSERT: Final = re.compile(r"s3\.(Put|Copy)\w+|dynamodb\.PutItem|[\w-]+\.Delete\w+")
@@ -57,7 +56,7 @@ def _add_evidence(recording: Recording, services: dict[str, ServiceGuess]) -> No
 
 def _allow_usual_repeats(calls: Sequence[Call], services: dict[str, ServiceGuess]) -> None:
     """A write is safe to repeat if that happens without a fault, or if reads share its route (GraphQL)."""
-    requests = [(call.request.target, call.request.query, plain(call.request.fields())) for call in calls]
+    requests = [(call.request.target, call.request.query, call.data) for call in calls]
     for call, request in zip(calls, requests, strict=True):
         write = services[call.address].write_of(call) if call.address in services else None
         if write is not None and (not call.is_write or requests.count(request) > 1):

@@ -45,7 +45,7 @@ from sagaproof._search.settings import Settings
 from sagaproof._wire.declarations import ObservedService, Write
 from sagaproof._wire.endpoints import endpoints_of
 from sagaproof._wire.messages import header
-from sagaproof._wire.normalize import leaves, plain
+from sagaproof._wire.normalize import leaves
 from sagaproof._words import is_message
 
 
@@ -334,7 +334,10 @@ class TrialBuilder:
             return False
         if self._key(first) is not None:
             return self._key(call) != self._key(first) and call.callers == first.callers
-        return call.event.args == first.event.args
+        # The history masks values that vary between runs, and those may be all that tells two items apart.
+        alike = [one for one in self._usual.calls if one.event and one.event.args == first.event.args]
+        is_ambiguous = sum(one.endpoint == first.endpoint for one in alike) > 1
+        return call.data == first.data if is_ambiguous else call.event.args == first.event.args
 
     def why_harmless(self, call: Call) -> str:
         """Return why a second copy of a write may do no harm, by its declaration or else by a guess."""
@@ -369,7 +372,7 @@ def _emptied_field(first: Call, retry: Call) -> str:
     """Return the field that is empty in a retry, if that is all that it differs in."""
     if first.callers[:1] != retry.callers[:1]:
         return ""
-    before, after = (dict(leaves(plain(call.fields))) for call in (first, retry))
+    before, after = (dict(leaves(call.data)) for call in (first, retry))
     differing = [name for name in before if before[name] != after.get(name)]
     if differing and not after:
         return "body"

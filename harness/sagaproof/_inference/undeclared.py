@@ -235,7 +235,7 @@ class UndeclaredServices(Dispatcher):
         if target not in self._known_ids and not is_plain_read(target):
             segments, found = set(unquote(target.path).split("/")), []
             for call in self._calls.values():
-                values = (*returned_values(call), *leaves(plain(call.fields)))
+                values = (*returned_values(call), *leaves(call.data))
                 found += [value for name, value in values if value in segments and names_object(name)]
             self._known_ids[target] = tuple(found)
         return self._known_ids.get(target, ())
@@ -257,7 +257,7 @@ class UndeclaredServices(Dispatcher):
             is_queued = is_in_queued_task()
             is_deferred = is_queued and self._watcher.is_in_enqueued_task()
             self._calls[id(arguments)] = Call(
-                address, path, route, request, callers, is_queued, is_deferred, ids
+                address, path, route, request, plain(request.params), callers, is_queued, is_deferred, ids
             )
         return decoded
 

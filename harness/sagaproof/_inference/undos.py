@@ -64,7 +64,7 @@ def guess_seen_undo(call: Call, earlier: Sequence[Call], service: ServiceGuess) 
 
 def guess_restore(call: Call, earlier: Sequence[Call], service: ServiceGuess) -> None:
     """If an error path gives the fields of an earlier update other values, make that update its own undo."""
-    write, values = service.write_of(call), list(leaves(plain(call.fields)))
+    write, values = service.write_of(call), list(leaves(call.data))
     if write is None or "undo" in write.options or is_undo(call.route):
         return
     if any(is_failed_status(value) for _, value in values):
@@ -174,7 +174,7 @@ def _belongs_to(write: Call, ids: set[str]) -> bool:
 
 def _overwrites(call: Call, write: Call) -> bool:
     """Whether an update gives the fields that another has set new values."""
-    old, new = (list(leaves(plain(one.fields))) for one in (write, call))
+    old, new = (list(leaves(one.data)) for one in (write, call))
     # In the call of a method, the first argument names the object.
     is_same_object = call.path == write.path and (bool(call.request.target.method) or old[:1] == new[:1])
     return call.is_update and is_same_object and old != new and dict(old).keys() <= dict(new).keys()
@@ -186,7 +186,7 @@ def targets_of(call: Call) -> set[str]:
     segments = [unquote(segment) for segment in call.path.strip("/").split("/")]
     if method in {"DELETE", "PATCH", "PUT"} and not call.request.query:
         return set(segments[-1:])
-    fields = {value for _, value in leaves(plain(call.fields)) if not value.endswith(" object>")}
+    fields = {value for _, value in leaves(call.data) if not value.endswith(" object>")}
     return {*segments[-2:], *fields} if method else fields
 
 
@@ -205,7 +205,7 @@ def _is_bare_id(ref: str, value: str) -> bool:
 def sent_values(call: Call, route: str) -> list[tuple[str, str]]:
     """Return the parameters and the fields of a request, each with its path."""
     parameters = Route.parse(route).match(call.request.target.method, call.path) or {}
-    sent = [*parameters.items(), *leaves(plain(call.fields))]
+    sent = [*parameters.items(), *leaves(call.data)]
     return [(path, value) for path, value in sent if not value.endswith(" object>")]
 
 

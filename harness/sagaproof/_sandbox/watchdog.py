@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import signal
 import sys
 import threading
@@ -86,6 +87,12 @@ class ThreadAlarm:
     def _run(self) -> None:
         while not self._ended.wait(self._every_s):
             self._tick(None)
+
+
+def _breaks_on_signals() -> bool:
+    """Whether a loaded library fails if a signal arrives while it waits, as psycopg does before 3.1.13."""
+    version = str(getattr(sys.modules.get("psycopg"), "__version__", ""))
+    return () < tuple(map(int, re.findall(r"\d+", version)[:3])) < (3, 1, 13)
 
 
 _ASLEEP: Final = 0.2
@@ -204,7 +211,7 @@ class Watchdog:
         """The duration of the longest run that has ended by itself."""
 
     def __enter__(self) -> Self:
-        self._start_alarm(with_signal=SignalAlarm.is_free())
+        self._start_alarm(with_signal=SignalAlarm.is_free() and not _breaks_on_signals())
         return self
 
     def _start_alarm(self, *, with_signal: bool) -> None:

@@ -118,8 +118,8 @@ def _record(holder: object, attribute: str, real: object) -> None:
 def _behind_proxy(holder: object, attribute: str) -> object:
     """Return the object that got an attribute which was set on a proxy, such as a Celery task."""
     if inspect.getattr_static(holder, attribute, None) is None and not is_mock(holder):
-        current = getattr(type(holder), "_get_current_object", None)  # Celery's and Werkzeug's name
-        return holder if current is None else current(holder)
+        name = "_get_current_object"  # a method in Celery, and a slot with a function in Werkzeug
+        return getattr(holder, name)() if hasattr(type(holder), name) else holder
     return holder
 
 
