@@ -300,3 +300,20 @@ def test_items_with_random_names_are_no_copies_of_each_other(example):
             app.run(Mock(), [os.urandom(8).hex() for _ in range(3)])
     """
     example({"app": app, "test_app": test}).run(*AUDIT).audited(problems=0, sites=1)
+
+
+def test_the_search_for_the_cause_of_an_exception_calls_no_mock(example):
+    test = """
+        from unittest.mock import Mock
+        import app, pytest
+
+        def test_run():
+            client = Mock()
+            client.add_key.side_effect = LookupError
+            with pytest.raises(LookupError):
+                app.run(client)
+            client.add_key.headers.get.assert_not_called()
+    """
+    app = "def run(client):\n    client.create_locker('ada')\n    client.add_key('ada')"
+    ran = example({"app": app, "test_app": test}).run("--saga-audit", "-v")
+    ran.audited(sites=2).does_not_say("headers.get")

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from sagaproof._model.claim import CALL_HEADER, Claim, Ending, ErrorLink
 from sagaproof._sandbox.call_sites import is_foreign
+from sagaproof._wire.normalize import is_mock
 from sagaproof._words import is_redirect
 from sagaproof.errors import SagaproofError, UsageError
 
@@ -179,7 +180,7 @@ def _mark_in_headers(owner: object) -> int | None:
     try:
         untyped: Any = owner
         headers = owner["ResponseMetadata"]["HTTPHeaders"] if isinstance(owner, dict) else untyped.headers
-        mark = headers.get(CALL_HEADER)
+        mark = None if is_mock(headers) else headers.get(CALL_HEADER)  # its call would be intercepted
         return int(mark) if isinstance(mark, str) else None
     except Exception:  # noqa: BLE001  # it may be any object, and most have no headers
         return None

@@ -165,7 +165,7 @@ def source_behind(request: Request) -> FunctionType | None:
     """Return the function of the project that a mocked call stands for, if it is known."""
     call = getattr(request.send, "__self__", None)
     real = unwrapped(call.origin.real) if isinstance(call, FunctionCall) and call.origin else None
-    if not isinstance(real, FunctionType) or is_installed(real.__module__) or is_stub(real):
+    if not isinstance(real, FunctionType) or is_installed(real.__module__) or is_stub(real.__code__):
         return None
     return real
 

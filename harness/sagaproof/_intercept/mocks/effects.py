@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from functools import lru_cache
 from itertools import pairwise
 from pathlib import PurePath
-from types import FrameType, FunctionType
+from types import CodeType, FrameType, FunctionType
 from typing import Any, Final
 
 from sagaproof._intercept.mocks.origins import (
@@ -117,7 +117,7 @@ def _evidence(origin: Origin, call: SourceCall) -> bool | tuple[FunctionType, ty
         return False
     is_library = known is not None and is_installed(module_name(known))
     owner = origin.owner if inspect.isclass(origin.owner) else type(origin.owner)
-    body = (real, owner) if isinstance(real, FunctionType) and not is_stub(real) else None
+    body = (real, owner) if isinstance(real, FunctionType) and not is_stub(real.__code__) else None
     if body and not is_library:
         return body
     if name in HTTP_WRITES and (PATH.match(call.text) or (real is None and name != "delete")):
@@ -185,11 +185,11 @@ def _callees(function: FunctionType, cls: type | None) -> Iterator[tuple[Origin,
 
 
 @lru_cache(maxsize=1024)
-def is_stub(function: FunctionType) -> bool:
+def is_stub(code: CodeType) -> bool:
     """Whether a function leaves its work to a subclass or a decorator."""
-    steps = dis.get_instructions(function)
+    steps = dis.get_instructions(code)
     is_empty = all(step.argval is None for step in steps if step.opname.startswith(("LOAD", "RETURN")))
-    return is_empty or "NotImplementedError" in function.__code__.co_names
+    return is_empty or "NotImplementedError" in code.co_names
 
 
 def _stays_local(known: object, name: str, *, is_exact: bool) -> bool:
