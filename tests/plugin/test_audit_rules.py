@@ -428,6 +428,58 @@ def test_a_retry_of_several_steps_repeats_those_that_have_succeeded(example, fir
     assert verdict(project_of(example, WHOLE_RETRY, first)) == expected
 
 
+def test_a_retry_that_starts_at_the_second_call_of_an_operation_repeats_that(example):
+    first = 'send("POST", "gym.test/lockers", size="small")\n'
+    body = first + textwrap.dedent(WHOLE_RETRY).replace(
+        "HERE", 'send("POST", "gym.test/lockers", size="big")'
+    )
+    assert "repeated-creation" in verdict(project_of(example, body))[0]
+
+
+STAMPED_LOOP = """
+import uuid
+for item in (uuid.uuid4(), uuid.uuid4()):
+    for attempt in range(HERE):
+        try:
+            send("POST", "gym.test/lockers", item=str(item), nonce=str(uuid.uuid4()))
+            break
+        except OSError:
+            logging.exception("no locker for %s", item)
+"""
+
+
+@pytest.mark.parametrize(("attempts", "is_repeated"), [("1", False), ("2", True)])
+def test_a_retry_is_told_from_the_next_item_if_both_differ_only_in_random_values(
+    example, attempts, is_repeated
+):
+    problems, _ = verdict(project_of(example, STAMPED_LOOP, attempts))
+    assert ("repeated-creation" in problems) is is_repeated
+
+
+TWO_UPDATES = """
+def assign(name):
+    send("PUT", "gym.test/lockers/lk_9/owner", name=name)
+
+assign("cy")
+try:
+    send("POST", "gym.test/towels")
+except OSError:
+    assign("ada")
+    raise
+try:
+    assign("ada")
+except OSError:
+    HERE
+    raise
+"""
+
+
+@pytest.mark.parametrize(("handler", "is_skipped"), [("pass", True), ('assign("ada")', False)])
+def test_a_restore_that_equals_the_failed_request_counts_only_if_it_is_sent(example, handler, is_skipped):
+    problems, warnings = verdict(project_of(example, TWO_UPDATES, handler))
+    assert ("skipped-undo" in problems + warnings) is is_skipped
+
+
 @pytest.mark.parametrize(
     ("body", "expected"),
     [

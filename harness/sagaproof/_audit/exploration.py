@@ -18,6 +18,7 @@ from sagaproof._api.subjects import subject_of_test, systems_of_test
 from sagaproof._audit.call_sites import site_of
 from sagaproof._audit.results import ActionResult, SiteState, furthest, no_result
 from sagaproof._checks.fate.policy import Suspicion
+from sagaproof._drivers.celery_task import CeleryTask
 from sagaproof._drivers.existing_test import HostedSaga, described
 from sagaproof._inference.actions import Action, find_actions, select_action
 from sagaproof._inference.comparison import Comparison
@@ -325,7 +326,8 @@ class AuditedAction:
             subject = subject_of_test(exploration, name, {}, world, project, runs=test)
             assert isinstance(subject.host, HostedSaga)
             subject.host.reuse(comparison.recording.entry)
-            subject = replace(subject, ruled=comparison.ruled())
+            is_task = isinstance(exploration.saga, CeleryTask)
+            subject = replace(subject, ruled=comparison.ruled(is_task=is_task))
             # The recorded rows are shown instead. They have second attempts, and rest on no declaration.
             return replace(run_campaign(subject, settings, options.selection, world=world), rows=[])
         finally:

@@ -77,7 +77,7 @@ class Comparison:
         """Return the runs that show the problems."""
         return [self._runs[trial] for trial in dict.fromkeys(ruling.trial for ruling in self.problems)]
 
-    def ruled(self) -> Ruled:
+    def ruled(self, *, is_task: bool) -> Ruled:
         """Return what the checks of a campaign that follows leave to the rules."""
         judged: set[tuple[str, str]] = set()
         for trial in self._trials.faulted:
@@ -87,8 +87,10 @@ class Comparison:
             for step in trial.before if trial.error_path else ():
                 if step.state is State.UNDONE:
                     judged.add((Mistake.MISSING_COMPENSATION.value, step.name))
-        # Only the checks see a worker retry a task, but its copies are weighed like those of any retry.
-        writes = (replace(call, is_queued=True) for call in self.recording.fault_free.calls if call.is_write)
+        writes = [call for call in self.recording.fault_free.calls if call.is_write]
+        if is_task:
+            # Only the checks see a worker retry a task, but its copies are weighed like those of any retry.
+            writes = [replace(call, is_queued=True) for call in writes]
         repeatable = (call.point.operation for call in writes if self._why_harmless(call))
         return Ruled(frozenset(judged), frozenset(repeatable))
 

@@ -149,7 +149,7 @@ class TrialBuilder:
     # Calls ----------------------------------------------------------------------------------------------
 
     def _steps(self, run: Run, consequences: RecordedConsequences) -> list[Step]:
-        requests = {call.event.call: call for call in run.calls if call.event is not None}
+        attempts = _attempts_of(run)
         steps = []
         for call in consequences.first.calls:
             state = None
@@ -157,15 +157,16 @@ class TrialBuilder:
                 state = State.REMAINING
             elif any(map(consequences.is_undone, call.effects)):
                 state = State.UNDONE
-            if call.index in requests:
-                steps.append(self._request_step(call, requests[call.index], state, consequences))
+            if call.index in attempts:
+                steps.append(self._request_step(call, attempts[call.index], state, consequences))
             else:
                 steps.append(self._commit_step(call, state))
         return steps
 
     def _request_step(
-        self, call: model.Call, request: Call, state: State | None, consequences: RecordedConsequences
+        self, call: model.Call, attempts: list[Call], state: State | None, consequences: RecordedConsequences
     ) -> Step:
+        request = attempts[-1]
         # A call that has failed has no response to show what it does.
         alike = (one for one in self._usual.calls if one.endpoint == request.endpoint)
         kind = kind_of(request if request.response else next(alike, request))
@@ -183,6 +184,7 @@ class TrialBuilder:
             state=state,
             is_usual=consequences.is_usual_request(request),
             frames=tuple(Frame(f"{one.code.co_filename}:{one.line}", one.code) for one in callers),
+            has_other_sender=attempts[0].callers != request.callers,
             nouns=frozenset(nouns_of(request.route)),
             ids=frozenset(targets_of(request) if kind is Kind.REMOVAL else created_ids(request)),
             sent=text_of({**request.fields, "": request.path}),
@@ -310,14 +312,20 @@ class TrialBuilder:
         """Yield the earlier writes that the code makes again, as a retry of several steps does."""
         usual = Counter(call.point.operation for call in self._usual.calls)
         surplus = Counter(step.name for step in steps if step.stays) - usual
-        requests = {call.event.call: call for call in run.calls if call.event is not None}
+        attempts = _attempts_of(run)
         for step in steps[: failed.call.index]:
-            if step.stays and step.kind is not Kind.COMMIT and surplus.pop(step.name, 0):
-                yield from filter(None, [self._copies(run, step, requests[step.call.index])])
+            if not step.stays or step.kind is Kind.COMMIT or not surplus[step.name]:
+                continue
+            retries = self._copies(run, step, attempts[step.call.index][-1])
+            if retries is not None:
+                del surplus[step.name]  # one example of an operation is enough
+                yield retries
 
     def _copies(self, run: Run, step: Step, first: Call) -> Retries | None:
         later = list(dropwhile(lambda call: call is not first, run.calls))[1:]
         copies = [call for call in later if call.endpoint == first.endpoint and self._is_copy(call, first)]
+        if self._key(first) is None:
+            copies = self._without_other_items(run, first, copies)
         if not copies or first.failure or first.request.target.method in {"PUT", "PATCH", "DELETE"}:
             return None
         # The call before the first copy may ask whether it is needed.
@@ -334,10 +342,17 @@ class TrialBuilder:
             return False
         if self._key(first) is not None:
             return self._key(call) != self._key(first) and call.callers == first.callers
-        # The history masks values that vary between runs, and those may be all that tells two items apart.
-        alike = [one for one in self._usual.calls if one.event and one.event.args == first.event.args]
-        is_ambiguous = sum(one.endpoint == first.endpoint for one in alike) > 1
-        return call.data == first.data if is_ambiguous else call.event.args == first.event.args
+        return call.event.args == first.event.args
+
+    def _without_other_items(self, run: Run, first: Call, copies: list[Call]) -> list[Call]:
+        """Leave out the next items of a loop, if they differ only in values that the history masks."""
+        usual = _count_applied(self._usual, first)
+        if usual < 2:
+            return copies
+        exact = [call for call in copies if call.data == first.data]
+        # A retry may have a new timestamp. Then only the number of requests shows it.
+        surplus = max(_count_applied(run, first) - usual, 0)
+        return exact or copies[:surplus]
 
     def why_harmless(self, call: Call) -> str:
         """Return why a second copy of a write may do no harm, by its declaration or else by a guess."""
@@ -362,6 +377,22 @@ class TrialBuilder:
             if describe_result(again.returned[0], usual) != describe_result(usual[0], usual):
                 outcome = Outcome.OTHER
         return Rerun(outcome, made, list(map(self._key, writes)), next(refused, ""))
+
+
+def _attempts_of(run: Run) -> dict[int, list[Call]]:
+    """Return the requests of each logical call, by its index in the history."""
+    attempts: dict[int, list[Call]] = {}
+    for call in run.calls:
+        if call.event is not None:
+            attempts.setdefault(call.event.call, []).append(call)
+    return attempts
+
+
+def _count_applied(run: Run, request: Call) -> int:
+    """Count the requests that reach their service, and that the history cannot tell from this one."""
+    assert request.event is not None
+    applied = [call for call in run.calls if call.endpoint == request.endpoint and call.response is not None]
+    return sum(call.event is not None and call.event.args == request.event.args for call in applied)
 
 
 def _output_of(trace: Trace) -> Counter[Place]:

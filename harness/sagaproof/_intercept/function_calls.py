@@ -147,24 +147,28 @@ class FunctionCall(NamedTuple):
                 doubts()[number] = f"the handler at {place} depends on the class of an assumed exception"
 
 
+def _call_behind(request: Request) -> FunctionCall | None:
+    call = getattr(request.send, "__self__", None)
+    return call if isinstance(call, FunctionCall) else None
+
+
 def evidence_for(request: Request) -> dict[str, list[str]]:
     """Return what the suite has shown about the mocked function behind a request, as `errors=` takes it."""
-    call = getattr(request.send, "__self__", None)
-    wrapper = call.client.wrapper if isinstance(call, FunctionCall) else None
+    call = _call_behind(request)
+    wrapper = None if call is None else call.client.wrapper
     return {wrapper.name: list(wrapper.lines)} if wrapper is not None and wrapper.lines else {}
 
 
 def fails_like_a_client(request: Request) -> bool:
     """Whether the source of a mocked function, or the suite, shows how it reports a failed request."""
-    call = getattr(request.send, "__self__", None)
-    client = call.client if isinstance(call, FunctionCall) else None
-    return client is not None and client.wrapper is not None and not client.assumed
+    call = _call_behind(request)
+    return call is not None and call.client.wrapper is not None and not call.client.assumed
 
 
 def source_behind(request: Request) -> FunctionType | None:
     """Return the function of the project that a mocked call stands for, if it is known."""
-    call = getattr(request.send, "__self__", None)
-    real = unwrapped(call.origin.real) if isinstance(call, FunctionCall) and call.origin else None
+    call = _call_behind(request)
+    real = unwrapped(call.origin.real) if call is not None and call.origin else None
     if not isinstance(real, FunctionType) or is_installed(real.__module__) or is_stub(real.__code__):
         return None
     return real

@@ -29,6 +29,7 @@ from sagaproof._api.pytest_compat import (
 )
 from sagaproof._api.report_outputs import Publisher
 from sagaproof._api.subjects import subject_of_test, systems_of_test
+from sagaproof._drivers.celery_task import CeleryTask
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.mocks.patches import watching_patches
@@ -283,7 +284,8 @@ class PytestSession:
                 comparison = compare(
                     item, exploration, runs, subject.systems, settings=settings, plan=self._plan
                 )
-                subject = replace(subject, ruled=comparison.ruled())
+                is_task = isinstance(exploration.saga, CeleryTask)
+                subject = replace(subject, ruled=comparison.ruled(is_task=is_task))
         except SagaproofError as error:
             return failed_campaign(item.nodeid, settings, error)
         self._running = world

@@ -128,8 +128,10 @@ def skipped_undo(trial: Trial, trials: Trials) -> Iterator[Harm]:
         other = _undone_in(step, trials)
         if other is None or step.kind is Kind.COMMIT or _is_completed_by_rerun(step, trial):
             continue
-        if _is_held_back(trial, trials) or _may_fail_its_undo(trial, other):
+        if _is_held_back(trial, trials):
             return
+        if _has_sent_undo(step, trial, other):
+            continue
         says = (
             f"{step.name} stays if {failed.name} fails ({trial.fault.name}), although the code undoes it if "
             f"{other.failed.name} fails ({other.fault.name})"
@@ -145,9 +147,12 @@ def _is_held_back(trial: Trial, trials: Trials) -> bool:
     return not any(other.fault.name == "503" and other.error_path for other in trials.failing(trial.failed))
 
 
-def _may_fail_its_undo(trial: Trial, other: Trial) -> bool:
-    """Whether the undo may be among the failed attempts. A fault also hits an equal restore."""
-    request = (trial.failed.name, trial.failed.call.first.args)
+def _has_sent_undo(step: Step, trial: Trial, other: Trial) -> bool:
+    """Whether the code has sent a restore that equals the failed request, so that the fault hit it too."""
+    failed = trial.failed
+    if not failed.has_other_sender or failed.name != step.name:
+        return False
+    request = (failed.name, failed.call.first.args)
     return any((undo.name, undo.call.first.args) == request for undo in other.error_path)
 
 

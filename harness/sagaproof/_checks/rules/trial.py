@@ -43,6 +43,7 @@ class Step:
         state: `REMAINING` or `UNDONE`, if it is a write of the fault-free path that took effect.
         is_usual: Whether the fault-free run makes it too.
         frames: The lines that led to it, outermost first.
+        has_other_sender: Whether other lines make its last attempt than its first, unlike in a retry loop.
         nouns: The words of its route that say what it is about.
         ids: The ids of what it has created or, for a removal, of what it names.
         sent: The values of its request, or of the rows that a commit stores.
@@ -62,6 +63,7 @@ class Step:
     state: State | None
     is_usual: bool
     frames: tuple[Frame, ...] = ()
+    has_other_sender: bool = False
     nouns: frozenset[str] = frozenset()
     ids: frozenset[str] = frozenset()
     sent: str = ""
