@@ -129,3 +129,42 @@ def test_the_retry_of_a_task_is_weighed_like_any_other(example):
 def test_the_caller_of_an_eager_task_would_not_learn_of_its_failure(example):
     ran = with_task(example, "app.view('reindex')").audited(problems=0)
     assert "a worker makes gym.post_reindex after the action has ended" in ran.text("out/report.json")
+
+
+EQUAL_CREATIONS = """
+import requests
+
+def send(method, path):
+    response = requests.request(method, f"https://gym.test/{path}", timeout=5)
+    response.raise_for_status()
+    return response.json()
+
+def run():
+    lockers = []
+    try:
+        for _ in range(2):
+            lockers.append(send("POST", "lockers")["id"])
+        send("POST", "emails")
+    except requests.RequestException:
+        for locker in reversed(lockers):
+            send("DELETE", f"lockers/{locker}")
+        raise
+"""
+NEW_IDS = """
+import requests_mock
+import app
+
+def test_run():
+    with requests_mock.Mocker() as mocks:
+        mocks.register_uri(requests_mock.ANY, requests_mock.ANY, json={})
+        mocks.post("https://gym.test/lockers", json=lambda *_: {"id": f"lk_{mocks.call_count}"})
+        app.run()
+"""
+
+
+@pytest.mark.integration
+def test_equal_creations_with_their_own_ids_are_not_declared_idempotent(example):
+    project = example({"app": EQUAL_CREATIONS, "test_app": NEW_IDS})
+    ran = project.run(*AUDIT, "--saga-report=out")
+    [scenario] = json.loads(ran.text("out/report.json"))["scenarios"]
+    assert "incomplete-compensation" not in [problem["id"] for problem in scenario["problems"]], ran.output

@@ -9,8 +9,8 @@ from typing import Final
 from sagaproof._inference.guesses import ServiceGuess, WriteGuess
 from sagaproof._inference.recorded_rows import RecordedConsequences
 from sagaproof._inference.recording import REJECTION, Call, Recording, Run
-from sagaproof._inference.request_kinds import is_upsert
-from sagaproof._inference.undos import guess_restore, guess_routine_undo, guess_seen_undo
+from sagaproof._inference.request_kinds import is_upsert, shows_creation
+from sagaproof._inference.undos import guess_restore, guess_routine_undo, guess_seen_undo, new_ids
 from sagaproof._inference.write_watcher import is_plain_read
 from sagaproof._intercept.failures.evidence import OF_SUITE
 from sagaproof._intercept.function_calls import evidence_for
@@ -56,7 +56,7 @@ def _add_evidence(recording: Recording, services: dict[str, ServiceGuess]) -> No
 
 def _allow_usual_repeats(calls: Sequence[Call], services: dict[str, ServiceGuess]) -> None:
     """A write is safe to repeat if that happens without a fault, or if reads share its route (GraphQL)."""
-    requests = [(call.request.target, call.request.query, call.data) for call in calls]
+    requests = list(map(_identity_of, calls))
     for call, request in zip(calls, requests, strict=True):
         write = services[call.address].write_of(call) if call.address in services else None
         if write is not None and (not call.is_write or requests.count(request) > 1):
@@ -64,6 +64,12 @@ def _allow_usual_repeats(calls: Sequence[Call], services: dict[str, ServiceGuess
             write.options["idempotent"] = True
     for service in services.values():
         service.reads = [route for route in service.reads if route not in service.writes]
+
+
+def _identity_of(call: Call) -> tuple[object, ...]:
+    """Return what a repeat has in common with a request. One that creates another object is no repeat."""
+    created = new_ids(call) if shows_creation(call) else set()
+    return call.request.target, call.request.query, call.data, created
 
 
 def _guess_from_faults(recording: Recording, services: dict[str, ServiceGuess]) -> None:
