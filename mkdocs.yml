@@ -75,6 +75,7 @@ nav:
   - Services:
       - Describe a service: guides/services.md
       - Stripe, HubSpot and SMTP: guides/dialects.md
+      - Any REST service: guides/rest.md
       - Your own database: guides/databases.md
       - Write a fake: guides/custom-fakes.md
   - Special cases:

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from sagaproof._model.history import History
     from sagaproof._model.plan import Plan
     from sagaproof._model.script import AfterRestart, Answer, Script, ToolCall
+    from sagaproof._rest.declaration import rest
     from sagaproof._search.scenario import Scenario
     from sagaproof._wire.declarations import observed, write
     from sagaproof._world.operation import Refusal, invariant, operation
@@ -60,6 +61,7 @@ _WHERE = {
     "invariant": "_world.operation",
     "observed": "_wire.declarations",
     "operation": "_world.operation",
+    "rest": "_rest.declaration",
     "write": "_wire.declarations",
 }
 
@@ -90,6 +92,7 @@ __all__ = [
     "invariant",
     "observed",
     "operation",
+    "rest",
     "violated",
     "write",
 ]

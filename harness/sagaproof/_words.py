@@ -476,6 +476,42 @@ def ends_period(name: str) -> bool:
     return _has(name, "end until checkout out return to")
 
 
+# The paths and fields of a REST API
+
+
+def is_plural(name: str) -> bool:
+    """Whether a segment of a path ends with a plural, as `line_items` does and `address` does not."""
+    last = (words_of(name) or [""])[-1]
+    return singular(last) != last
+
+
+def singular(word: str) -> str:
+    """Return the singular of a word in lower case. Unlike the result of `nouns`, it is fit to be shown."""
+    if word == "people":
+        return "person"
+    if word.endswith(("ss", "us", "is")) or (len(word) <= 3 and word != "ids"):
+        return word
+    return re.sub(r"ies$", "y", re.sub(r"(?<=ss|ch|sh|us|[a-z]x)es$|(?<!ie)s$", "", word))
+
+
+def is_query_segment(name: str) -> bool:
+    """Whether a POST to a path that ends with this only reads. A quote or an estimate may be an object."""
+    first = (words_of(name) or [""])[0]
+    return first in _READS or name in {"filter", "preview", "validate"}
+
+
+def is_sign_in(path: str) -> bool:
+    """Whether a POST to a path asks for a token."""
+    return (
+        re.search(r"/(oauth2?/.*|(access_?)?token|log[-_]?in|sign[-_]?in|authenticate)/?$", path) is not None
+    )
+
+
+def is_search_text(name: str) -> bool:
+    """Whether a parameter of a search holds what is searched for."""
+    return name in {"q", "query", "search", "term", "keyword", "value"}
+
+
 # Recorded requests
 
 STATUS_FIELDS: Final = ("status", "state", "outcome", "ok", "success", "succeeded", "result", "error")

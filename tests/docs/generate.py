@@ -26,7 +26,7 @@ from sagaproof._cli.explain import explanation_page
 from sagaproof._cli.main import app
 from sagaproof._model.fault import Application, Damage, Fault, Lands, Observed
 from sagaproof._model.fault_table import FAULTS
-from sagaproof._model.operation import STORE_HOOKS
+from sagaproof._model.operation import HAS_CALLER, MODEL_RESPONSE, MODEL_STREAM, STORE_HOOKS
 from sagaproof._model.point import Phase
 from sagaproof._report.check_docs import error_pages, explanations
 from sagaproof._sometimes.catalogue import sometimes
@@ -173,6 +173,8 @@ def _calls(fault: Fault) -> str:
 def _stands_for(fault: Fault) -> str:
     if fault.lands is Lands.BEFORE_COMMIT:
         return _ENABLED_BY["commit"]
+    if fault.trait in {MODEL_RESPONSE.name, MODEL_STREAM.name, HAS_CALLER}:
+        return "with `agents.model_api`"
     if fault.family in _ENABLED_BY:
         return _ENABLED_BY[fault.family]
     if fault.learnt is Observed.DEATH or (fault.family == "store" and fault.representative is None):

@@ -11,7 +11,7 @@ import pytest
 
 import sagaproof
 
-NAMES_MAX = 28
+NAMES_MAX = 29
 
 
 def test_there_are_few() -> None:

@@ -57,7 +57,7 @@ def test_a_connection_to_an_address_outside_raises_and_names_host_place_and_ways
         LeakGuard(),
         socket.socket() as sock,
         pytest.raises(
-            LeakError, match=rf"{OUTSIDE}:443 .*test_network_guard\.py:\d+\).*hosts = .*allow_hosts="
+            LeakError, match=rf"{OUTSIDE}:443 .*test_network_guard\.py:\d+\).*rest\(.*allow_hosts="
         ),
     ):
         sock.connect((OUTSIDE, 443))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
@@ -35,6 +35,7 @@ from sagaproof._model.redacted_names import respelled
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._printable import printable
 from sagaproof._report.build.scenario import build_scenario
+from sagaproof._rest.fake import RestFake
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof._search.expected_findings import Outcome
@@ -44,6 +45,7 @@ from sagaproof._search.first_problem import EarlyReport
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
+from sagaproof._world.system import System
 from sagaproof.errors import NotInjected, SagaproofError, UsageError, suggest
 
 
@@ -267,18 +269,20 @@ def _replay_once(
 _JOURNAL: Final = "journal.append"
 
 
-def deferred_operations(plan: Plan, systems: Collection[str]) -> set[str]:
+def deferred_operations(plan: Plan, systems: Mapping[str, System]) -> set[str]:
     """Return the operations of a plan that exist only once the body runs.
 
     These are the functions that `world.tool` wraps, the stores of `world.durable`, and the points of choices
-    and of an agent's model. None belongs to one of `systems`. Raises `UsageError` for a fault that does not
+    and of an agent's model. Of `systems`, only a REST fake has such operations.
+    Raises `UsageError` for a fault that does not
     apply to a write to a store.
     """
     found = set()
     for injection in plan:
         operation = injection.point.operation
         owner = operation.partition(".")[0]
-        if owner == "tools" or operation in RELAYS or FAULTS[injection.fault].is_choice:
+        is_discovered = owner == "tools" or isinstance(systems.get(owner), RestFake)
+        if is_discovered or operation in RELAYS or FAULTS[injection.fault].is_choice:
             found.add(operation)
         elif owner not in systems and (_is_crash(injection) or operation == _JOURNAL):
             _require_applicable(injection, plan)

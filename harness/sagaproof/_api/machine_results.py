@@ -17,7 +17,7 @@ from sagaproof._model.notice import incomplete, skipped_checks
 from sagaproof._model.script import Answer, OtherWrite, Script, ToolCall
 from sagaproof._printable import printable
 from sagaproof._report.build.scenario import build_scenario
-from sagaproof._report.formatting import to_json_value
+from sagaproof._report.formatting import plural, to_json_value
 from sagaproof._report.redactor import Redactor
 from sagaproof._report.text.card import problem_card
 from sagaproof._search.campaign import Campaign, RegressionTest
@@ -28,6 +28,7 @@ from sagaproof.saga.redaction import redact_text
 
 __all__ = ["RESULTS", "MachineResult", "VacuousMachine", "failure_report", "regression_test"]
 
+_GAPS_MAX: Final = 4
 _HOW_TO_KEEP: Final = (
     "   keep    pytest --saga-keep=FILE writes a regression test; Verbosity.verbose prints it"
 )
@@ -48,11 +49,14 @@ class MachineResult:
         """Raise `VacuousMachine` if no call took effect or no fault was injected."""
         __tracebackhide__ = True
         tables = self.session.tables
-        why = "; ".join(dict.fromkeys(self._blocked_rules().values()))
+        why = next(iter(self._blocked_rules().values()), "")
         raised = self.session.vocabulary.raised
         if raised:
             why = f"Without any call it raises {self._redacted(raised)}. {why}"
-        gaps = "".join(f"\n{self._redacted(gap.text)}" for gap in self.session.trials.runner.unchecked())
+        unchecked = self.session.trials.runner.unchecked()
+        gaps = "".join(f"\n{self._redacted(gap.text)}" for gap in unchecked[:_GAPS_MAX])
+        if unchecked[_GAPS_MAX:]:
+            gaps += f"\n{plural(len(unchecked) - _GAPS_MAX, 'more gap')} with -v"
         why += gaps
         if not tables.effects:
             what = "took effect" if tables.calls else "was intercepted"
@@ -74,7 +78,8 @@ class MachineResult:
             for one in shown
             if one.history is not None
         }
-        sample = replace(trials.campaign.sample, examples=self.session.tables.examples, tests=tests)
+        examples, tools = self.session.tables.examples, self.session.tool_answers()
+        sample = replace(trials.campaign.sample, examples=examples, tests=tests, tools=tools)
         notes = [notice for notice in trials.campaign.notices if not notice.fails]
         campaign = replace(trials.campaign, name=name, sample=sample, notices=notes)
         collector = Collector(campaign)

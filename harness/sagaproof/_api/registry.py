@@ -14,6 +14,9 @@ from typing import Any, TypeAlias, TypeVar
 
 from sagaproof._intercept.databases.declaration import DatabaseSpec
 from sagaproof._intercept.databases.system import Database
+from sagaproof._rest.declaration import RestService
+from sagaproof._rest.dialect import rest_system
+from sagaproof._rest.fake import RestFake
 from sagaproof._search.scenario import Scenario
 from sagaproof._wire.declarations import ObservedService
 from sagaproof._wire.observed import ObservedSystem
@@ -69,8 +72,8 @@ PLANTED = "sagaproof.planted"
 _NATIVE = "native"
 _Registered = TypeVar("_Registered", Planted, Scenario)
 
-SystemSpec: TypeAlias = "str | type[System] | System | ObservedService | DatabaseSpec"
-"""A registered name, a `module:Class`, a class, an instance, an observed service or a database."""
+SystemSpec: TypeAlias = "str | type[System] | System | ObservedService | RestService | DatabaseSpec"
+"""A registered name, a `module:Class`, a class, an instance, or a declared service or database."""
 
 
 def systems(
@@ -90,7 +93,7 @@ def systems(
         if system.name in found:
             raise UsageError(
                 f"two systems are named {system.name!r}",
-                advice="Give one of them another name; observed() and database() take name=.",
+                advice="Give one of them another name; observed(), rest() and database() take name=.",
             )
         found[system.name] = system
     given: object = dialects
@@ -104,6 +107,13 @@ def systems(
             raise UsageError(f"dialects names {name!r}, which is not a system", advice=suggest(name, known))
         found[name] = found.get(name) or _system(name)
     for name, system in found.items():
+        if isinstance(system, RestFake):
+            if name in dialects:
+                raise UsageError(
+                    f"dialects names {name!r}, which is a rest() service",
+                    advice="Pass another name= to rest().",
+                )
+            continue
         is_fake = not isinstance(system, ObservedSystem | Database)
         wanted = dialects.get(name, default_dialects.get(name, _NATIVE) if is_fake else _NATIVE)
         set_dialect(system, _dialect(wanted), is_expected=name in dialects)
@@ -151,12 +161,14 @@ def _system(spec: SystemSpec) -> System:
     system = made() if isinstance(made, type) and issubclass(made, System) else made
     if isinstance(made, ObservedService):
         system = ObservedSystem(made)
+    elif isinstance(made, RestService):
+        system = rest_system(made)
     elif isinstance(made, DatabaseSpec):
         system = Database(made)
     if not isinstance(system, System):
         raise UsageError(
             f"{where} is {made!r}, which is not a System",
-            advice="Name a subclass of sagaproof.System, or use observed() or database().",
+            advice="Name a subclass of sagaproof.System, or use observed(), rest() or database().",
         )
     if isinstance(spec, str) and ":" not in spec and system.name != spec:
         raise UsageError(

@@ -51,6 +51,7 @@ from sagaproof._checks.builtin.undo_twice_is_once import UndoTwiceIsOnce
 from sagaproof._checks.builtin.undone_once import UndoneOnce
 from sagaproof._checks.builtin.user_assertion import UserAssertion
 from sagaproof._checks.builtin.user_invariant import UserInvariant
+from sagaproof._checks.builtin.whole_calls_only import WholeCallsOnly
 from sagaproof._checks.builtin.written_ahead import WrittenAhead
 from sagaproof._checks.campaign_check import Check
 
@@ -75,6 +76,7 @@ def checks(
         NoSilentUndoFailure(),
         TruthfulClaim(),
         TruthfulToAgent(),
+        WholeCallsOnly(),
         RestIsRest(),
         SameAsTwin(),
         SameAsSerial(),

@@ -67,6 +67,9 @@ class Mistake(StrEnum):
     NO_ROLLBACK = "no-rollback"
     INEFFECTIVE_COMPENSATION = "ineffective-compensation"
     LOST_DATA = "lost-data"
+    REPEATED_TOOL_CALL = "repeated-tool-call"
+    CUT_CALL_EXECUTED = "cut-off-call-executed"
+    WRONG_TOOL_HINT = "wrong-tool-hint"
 
 
 class _Impact(Enum):
@@ -121,6 +124,8 @@ _ENTRIES: Final[dict[str, _Entry]] = {
         (_M.WRITE_AFTER_FAILURE, _EFFECT, "a task that outlives the failed saga still calls {}"),
         (_M.FALSE_FAILURE, _EFFECT, "the saga reports a failure although {} succeeded"),
         (_M.LOST_DATA, _EFFECT, "a failure around {} loses data"),
+        (_M.CUT_CALL_EXECUTED, _EFFECT, "{} is called for a tool call that was cut off"),
+        (_M.REPEATED_TOOL_CALL, _EFFECT, "{} is applied twice if the model repeats its tool call"),
         (_M.LOST_EVENT, _SILENCE, "an event is lost, and the work of its handler is never done"),
         (_M.DEADLOCK, _SILENCE, "a saga can wait for a lock forever"),
         (_M.MISSING_ESCALATION, _SILENCE, "{} can be left behind without an escalation that names it"),
@@ -129,6 +134,7 @@ _ENTRIES: Final[dict[str, _Entry]] = {
         (_M.FAILED_ASSERTION, _REPORT, "an assertion of the test fails"),
         (_M.FALSE_OUTCOME, _REPORT, "the reported outcome does not match what happened"),
         (_M.AGENT_MISINFORMED, _REPORT, "the agent receives a wrong result for {}"),
+        (_M.WRONG_TOOL_HINT, _REPORT, "{} contradicts the annotations of its MCP tool"),
         (_M.LOST_ESCALATION, _REPORT, "the escalation is lost if {} fails"),
         (_M.INCOMPLETE_ESCALATION, _REPORT, "the log record or alert does not say enough about {}"),
         (_M.TWO_PIVOTS, _REPORT, "one tool call makes two irreversible writes"),
@@ -144,7 +150,6 @@ _ENTRIES: Final[dict[str, _Entry]] = {
 }  # fmt: skip
 _OF_THE_ROLLBACK: Final = frozenset(
     {
-        _M.NO_ROLLBACK,
         _M.INEFFECTIVE_COMPENSATION,
         _M.SILENT_COMPENSATION_FAILURE,
         _M.COMPENSATION_AFTER_PIVOT,
@@ -156,6 +161,7 @@ _OF_THE_ROLLBACK: Final = frozenset(
 _IDS_IN_0_2_0: Final[dict[str, tuple[str, ...]]] = {
     _M.INEFFECTIVE_COMPENSATION: (_M.MISSING_COMPENSATION, _M.INCOMPLETE_COMPENSATION),
     _M.NEEDLESS_ESCALATION: (_M.MISSING_COMPENSATION,),
+    _M.REPEATED_TOOL_CALL: (_M.DUPLICATE_WRITE,),
 }
 _FORMER_IDS: Final[dict[str, tuple[str, ...]]] = {
     _M.NO_ROLLBACK: (_M.MISSING_COMPENSATION, _M.MISSING_ESCALATION, _M.ROWS_LEFT),
@@ -193,9 +199,15 @@ def severity_text(mistake: Mistake) -> str:
     return " or ".join(dict.fromkeys(severity_of(mistake, is_costly=costly) for costly in (True, False)))
 
 
-def impact_order(mistake: str, severity: Severity) -> tuple[bool, int, int, str]:
+def is_specific(mistake: str) -> bool:
+    """Return whether a mistake says something about this code. Nearly every agent lacks a rollback."""
+    return mistake != _M.NO_ROLLBACK
+
+
+def impact_order(mistake: str, severity: Severity) -> tuple[bool, bool, int, int, str]:
     """Return the sort key that puts a broken rollback first, and then the most harmful problem."""
     return (
+        not is_specific(mistake),
         mistake not in _OF_THE_ROLLBACK,
         SEVERITIES.index(severity),
         _ORDER.get(mistake, len(_ORDER)),

@@ -96,9 +96,7 @@ class Comparison:
 
     def rows(self, *, with_warnings: bool) -> Iterator[Row]:
         """Yield the row of each run that has one. A run with a warning always does."""
-        warnings = [
-            (self._runs[ruling.trial], warning_text(ruling)) for ruling in self.warnings if with_warnings
-        ]
+        warnings = [(self._runs[ruling.trial], ruling.warning) for ruling in self.warnings if with_warnings]
         for run in self.recording.faulted:
             texts = tuple(text for shown_by, text in warnings if shown_by is run)
             if run.history.is_aborted or (run.form and not texts):
@@ -149,7 +147,7 @@ class Comparison:
     def notices(self) -> Iterator[Notice]:
         """Yield the warnings and the gaps for an explored test, which has a failure table of its own."""
         recording = self.recording
-        yield from (note(warning_text(ruling)) for ruling in self.warnings)
+        yield from (note(ruling.warning) for ruling in self.warnings)
         yield from (notice for notice in recording.notices if notice.subject == "flaky findings")
         if recording.skipped:
             yield incomplete(f"the time ran out before {len(recording.skipped)} runs could be compared")
@@ -173,11 +171,6 @@ class Comparison:
                 yield harm.guess
             if trial.form:
                 yield f"{trial.failed.name} can raise {trial.form}, which a handler around it names"
-
-
-def warning_text(ruling: Ruling) -> str:
-    """Say what a rule has found, and why that is no problem."""
-    return f"{ruling.harm.says}; only a warning, because {ruling.harm.excuse} [{ruling.rule.slug}]"
 
 
 def _simplicity(ruling: Ruling) -> tuple[object, ...]:

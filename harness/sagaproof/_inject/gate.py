@@ -288,7 +288,8 @@ class Gate:
             log = self.world.log
             if not any(isinstance(event, Applied) for event in log[since:]):
                 return True
-            number = 1 + sum(isinstance(event, Relayed) for event in log)
+            earlier = (event.point.operation for event in log if isinstance(event, Relayed))
+            number = 1 + sum(name == operation.full for name in earlier)
             point = Point(operation.full, number, restart=self.actor.process.restarts)
             fault = self._fault_at(point)
             log.append(Relayed(self.world.clock.elapsed, point, None if fault is None else fault.name))

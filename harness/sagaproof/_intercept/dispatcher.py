@@ -20,6 +20,7 @@ from sagaproof._intercept.model_endpoint import ModelEndpoint, model_at
 from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._intercept.turns import Turns
 from sagaproof._model.fault import REDIRECTS, Observed
+from sagaproof._rest.dialect import RestDialect
 from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._sandbox.greenlet_bridge import bridged, wait
 from sagaproof._wire.arguments import InvalidRequest
@@ -30,8 +31,9 @@ from sagaproof._wire.normalize import Normalizer
 from sagaproof._wire.observed import BackendFailed, NotMocked, ObservedSystem
 from sagaproof._wire.redirect import result_page, see_other
 from sagaproof._wire.suggestions import advice_for_service, advice_for_write, quoted
+from sagaproof._wire.vendor import lacks_route
 from sagaproof._world.delivery import Delivery
-from sagaproof._world.system import System
+from sagaproof._world.system import System, dialect_of
 from sagaproof.errors import UsageError
 
 _NOTES_MAX: Final = 100
@@ -86,6 +88,13 @@ class Dispatcher:
                 raise UsageError(
                     f"hosts= names the observed service {system.name!r}", advice="Pass its URL to observed()."
                 )
+        self._rest = [one for one in map(dialect_of, systems.values()) if isinstance(one, RestDialect)]
+        for dialect in self._rest:
+            dialect.world = lambda: gate().world
+            if dialect.fake.name in hosts:
+                raise UsageError(
+                    f"hosts= names the service {dialect.fake.name!r}", advice="Pass its URL to rest()."
+                )
         self._gate = gate
         self._hosts = Hosts(systems, hosts)
         self._allowed = tuple(allow_hosts)
@@ -114,7 +123,7 @@ class Dispatcher:
     @property
     def faked(self) -> frozenset[str]:
         """The hosts of the bundled fakes and custom systems."""
-        return self._hosts.names
+        return self._hosts.names | {one.host for dialect in self._rest for one in dialect.service.addresses}
 
     @contextmanager
     def observing(self, *, strict: bool = False, entry: tuple[str, int] | None = None) -> Iterator[None]:
@@ -247,7 +256,17 @@ class Dispatcher:
         return model if found is None else None
 
     def _find(self, target: Target) -> Found | InvalidRequest | None:
-        return self._find_observed(target) or (None if target.is_mail else self._hosts.find(target))
+        found = self._find_observed(target) or (None if target.is_mail else self._hosts.find(target))
+        if not self._rest or target.scheme not in {"http", "https"}:
+            return found
+        if isinstance(found, Found) and not lacks_route(found.dialect, target.method, found.path):
+            return found
+        takers = ((dialect.prefix_of(target), dialect) for dialect in self._rest)
+        by_length = {len(prefix): dialect for prefix, dialect in takers if prefix is not None}
+        if not by_length:
+            return found
+        dialect = by_length[max(by_length)]
+        return Found(dialect.fake, dialect, target.path)
 
     def _find_observed(self, target: Target) -> Found | None:
         """Find the service of a request. Services that share an address are told apart by their routes."""

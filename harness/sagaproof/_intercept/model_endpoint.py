@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final, Protocol
 
-from sagaproof._wire.messages import Request, Response, Target
+from sagaproof._wire.messages import Request, Response, Target, Truncated
 
 
 class ModelEndpoint(Protocol):
@@ -15,7 +15,7 @@ class ModelEndpoint(Protocol):
     def takes(self, target: Target) -> bool:
         """Return whether a request may be for a model."""
 
-    def handle(self, request: Request) -> Response | None:
+    def handle(self, request: Request) -> Response | Truncated | None:
         """Return the response, or None if the request is for something else."""
 
     def refuse(self, request: Request, reason: str) -> Response:

@@ -137,9 +137,12 @@ class LeakGuard:
                 "A system serves that host, but this client is not intercepted. Use httpx, requests, "
                 "urllib3, urllib, aiohttp or botocore, or declare the client object with observed(...)."
             )
+        url = f"http://{leak.host}:{leak.port}".removesuffix(":80")
+        if str(leak.port) in {"None", "443", "https"}:
+            url = f"https://{leak.host}"
         return (
-            f"To fake it, add a system with hosts = ({leak.host!r},), or map it to an existing system with "
-            f"hosts=. To allow it, pass allow_hosts=[{leak.host!r}] or set that in [tool.sagaproof]."
+            f"To fake a REST service, add sagaproof.rest({url!r}) to systems. Or map the host to a system "
+            f"with hosts=, or allow it with allow_hosts=[{leak.host!r}]."
         )
 
     def _stays(self, host: str) -> bool:

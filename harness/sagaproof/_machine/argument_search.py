@@ -53,6 +53,8 @@ class ArgumentSearch:
         self._try(tool, signature, "", islice(_combinations(signature, {}), tries))
         if self._is_write(tool) and (unused := _unused_arguments(signature)) != first_arguments(signature):
             self._try(tool, signature, "", [unused])
+        if self._is_write(tool):
+            self._try(tool, signature, "", islice(_with_one_option(signature), _TRIES_ALONE))
 
     def after_others(self, signatures: Mapping[str, Signature]) -> None:
         """Search for a tool that must come first, for each of these that has not worked alone."""
@@ -182,6 +184,14 @@ def _combinations(signature: Signature, carried: Mapping[str, Sequence[Any]]) ->
             for name in optional if optional_rank else ():
                 args[name] = values[name][min(optional_rank, len(values[name])) - 1]
             yield args
+
+
+def _with_one_option(signature: Signature) -> Iterator[dict[str, Any]]:
+    """Yield arguments with a single optional one. With all of them, one wrong guess fails the call."""
+    required = first_arguments(signature)
+    optional = [name for name in signature if name not in required]
+    for name in optional if len(optional) > 1 else ():
+        yield {**required, name: _literals(name, signature[name])[0]}
 
 
 def _unused_arguments(signature: Signature) -> dict[str, Any]:

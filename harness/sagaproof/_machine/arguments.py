@@ -6,6 +6,7 @@ unknown id and boundary amounts.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import cycle, islice
 from typing import Any, Final, NamedTuple
@@ -29,6 +30,10 @@ _DATES: Final = ("2026-02-02", "2026-02-09")
 """Four and five weeks after the virtual clock starts."""
 
 _DEPTH_MAX: Final = 3
+_CHOICES: Final = re.compile(
+    r"(?::|one of)\s*[\[(]?((?:['\"]?[\w.-]+['\"]?,\s*)+['\"]?[\w.-]+)(?![\w.-]* \w)"
+)
+"""A list of single words in an error, as in `Unknown operation: x. Valid: list, get, create`."""
 
 
 class ResultField(NamedTuple):
@@ -77,12 +82,26 @@ class Arguments:
         """The argument values of the scripts' calls, by tool and argument."""
         self._listed = listed
         self._known = known
+        self._choices: dict[Label, tuple[str, ...]] = {}
         self._generators: dict[Label, tuple[SearchStrategy[Any], Any]] = {}
 
     def are_given(self, tool: str, declared: Any) -> bool:
         """Return whether the user has shown how to call a tool: in a script, or by listing what it needs."""
         listed, required = self._listed.get(tool, {}), schema_of(declared).get("required", ())
         return tool in self.seen or (bool(listed) and listed.keys() >= set(required))
+
+    def learn_choices(self, tool: str, signature: Signature, error: str) -> bool:
+        """Take the values that an error lists for an argument, as a model would. Return whether it does."""
+        listed = _CHOICES.search(error)
+        if listed is None:
+            return False
+        words = set(nouns(error[: listed.start()]))
+        for name, argument in signature.items():
+            is_open = not argument.is_listed and argument.type in ("string", None)
+            if is_open and nouns(name) and words.issuperset(nouns(name)):
+                self._choices[Label(name, tool)] = tuple(re.findall(r"[\w.-]*\w", listed[1]))
+                return True
+        return False
 
     def signature(self, tool: str, declared: Any) -> Signature:
         """Return the arguments of a tool. Raises `CannotGenerate` if one has no values."""
@@ -127,9 +146,9 @@ class Arguments:
     def _candidates(self, label: Label, schema: ArgumentSchema, seen: Sequence[Any], depth: int) -> Argument:
         """Return values of the right type. They may still violate the constraints of the schema."""
         name, hints = label.name, [hint for hint in schema.hints() if _has_type(hint, schema.type)]
-        if schema.enum:
-            preferred = [hint for hint in schema.examples if hint in schema.enum]
-            return Argument(unique([*seen, *preferred, *schema.enum]), is_listed=True)
+        if choices := schema.enum or self._choices.get(label):
+            preferred = [hint for hint in schema.examples if hint in choices]
+            return Argument(unique([*seen, *preferred, *choices]), is_listed=True)
         if schema.type == "boolean" or (
             schema.type is None and not seen and name.startswith(("is_", "has_"))
         ):
@@ -169,6 +188,8 @@ class Arguments:
         columns = {
             name: self._valid(Label(name, owner), field, depth + 1) for name, field in schema.fields().items()
         }
+        if not schema.has_properties:
+            return [{}, {"name": "Kim"}]  # an update needs some field, and most objects have this one
         if not columns or not all(columns.values()):
             return []
         rows = islice(zip(*map(cycle, columns.values()), strict=False), 3)

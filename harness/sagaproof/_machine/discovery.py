@@ -27,6 +27,8 @@ from sagaproof._model.event import Wrote
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.script import Script
+from sagaproof._rest.fake import RestFake
+from sagaproof._rest.objects import example_rows
 from sagaproof._run.stale_conversation import StaleConversation
 from sagaproof._wire.vendor import NotModelled
 from sagaproof._words import is_named_write, may_be_handoff
@@ -85,6 +87,9 @@ class _Discovery:
         self._update_declared()
         for event in history.of(Wrote):
             self._known.add_write(event)
+        has_rest = any(isinstance(one, RestFake) for one in self._trials.runner.world.state.systems.values())
+        if has_rest:
+            self._known.add_rows("", example_rows())
         writes = self._concurrent_writes(history)
         raised = next((f"{error.type}: {error.text}" for error in history.ending.errors), "")
         if not self._names():
@@ -96,7 +101,7 @@ class _Discovery:
             )
         if self._plays_model or self._prober.databases or self._open_signatures():
             self._probe()
-        if any(operation.vendor for operation in history.operations.values()):
+        if has_rest or any(operation.vendor for operation in history.operations.values()):
             self._find_unmodelled()
         self._reject_wrong_names()
         signatures = self._signatures(filter(self._is_reachable, self._names()))
@@ -120,6 +125,8 @@ class _Discovery:
             },
             is_restricted=bool(self._listed),
             unmodelled=tuple(name for name in self._names() if isinstance(errors.get(name), NotModelled)),
+            excluded_writes=tuple(name for name in self._names() if name in errors and self._why_write(name)),
+            has_effect=bool(self._deferred) or any(calls.writes for calls in self._search.working.values()),
         )
 
     # Probe runs
@@ -188,6 +195,8 @@ class _Discovery:
             has_more_effects = self._prober.finish(run) > self._usual_effects
             if has_more_effects and not probed.activity.has_effect and probed.made is not None:
                 self._deferred.add(tool)
+            if probed.error and self._arguments.learn_choices(tool, signature, probed.error):
+                self._surveyed.discard((tool, offer))  # the next error may be about another argument
             if probed.made is not None:
                 self._search.succeeded.setdefault(tool, probed.made)
                 if not self._is_write(tool):

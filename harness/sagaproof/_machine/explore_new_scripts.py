@@ -23,7 +23,7 @@ from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.plan import EMPTY, Injection
 from sagaproof._model.point import Phase
-from sagaproof._model.script import Script, ToolCall, calls_of
+from sagaproof._model.script import Script, ToolCall
 from sagaproof._model.tool_calls import requests_behind
 from sagaproof._search.retries import is_retried
 
@@ -62,10 +62,10 @@ def _stacks(session: Session, *, gives_up: bool) -> Iterator[Trial]:
         for tool in waiting:
             below = stack[-_STACK_MAX:]
             run = _run_of(session, below)
-            call = _call(session, run, tool)
+            call = call_towards(session, run, tool)
             if call is None and below:
                 run, below = session.start_run(), []
-                call = _call(session, run, tool)
+                call = call_towards(session, run, tool)
             has_succeeded = call is not None and run.is_running and not run.progress.failed
             is_needed = call is not None and _is_needed_later(session, run, call)
             run.end(gives_up=gives_up or run.progress.failed)
@@ -95,7 +95,7 @@ def _stacks(session: Session, *, gives_up: bool) -> Iterator[Trial]:
 def _run_of(session: Session, tools: list[str]) -> LiveRun:
     run = session.start_run()
     for tool in tools:
-        _call(session, run, tool)
+        call_towards(session, run, tool)
     return run
 
 
@@ -110,7 +110,7 @@ class _Failures:
         """Yield the runs that add faults to a fault-free run."""
         yield from self._fail_compensations(usual, usual)
         last_turn = (call for call in usual.calls if call.started > usual.asked_at[-1])
-        steps = _first_and_last(call for call in last_turn if call.phase is Phase.FORWARD)
+        steps = first_and_last(call for call in last_turn if call.phase is Phase.FORWARD)
         for history in self._fail(steps, usual, usual):
             yield history
             # A tool that fails may take another path to the compensations than a model that gives up.
@@ -146,7 +146,7 @@ class _Failures:
                     yield faulted
 
 
-def _first_and_last(calls: Iterable[Call]) -> list[Call]:
+def first_and_last(calls: Iterable[Call]) -> list[Call]:
     """Drop the calls in the middle of a loop."""
     by_place: dict[tuple[str, str], list[Call]] = {}
     for call in calls:
@@ -154,7 +154,7 @@ def _first_and_last(calls: Iterable[Call]) -> list[Call]:
     return [call for repeated in by_place.values() for call in (repeated[0], repeated[-1])]
 
 
-def _call(session: Session, run: LiveRun, tool: str) -> ToolCall | None:
+def call_towards(session: Session, run: LiveRun, tool: str) -> ToolCall | None:
     """Call a tool after the handoffs and calls that it needs. Return None if it is out of reach."""
     choices = session.choices
     for _ in range(_STACK_MAX):
@@ -204,50 +204,36 @@ def reach_compensations(session: Session) -> Iterator[Violation]:
                 yield violation
 
 
-def fail_each_tool(session: Session, *, retries: bool) -> Iterator[Violation]:
+def fail_each_tool(session: Session) -> Iterator[Violation]:
     """Complete a task with each write tool, and fail each of its commits and the delivery of its result.
 
-    All tools share these operations, so a fault at one example of each would test only one tool. If the model
-    `retries`, it also does so after each lost response, which chance rarely combines for every tool.
+    All tools share these operations, so a fault at one example of each would test only one tool.
     """
     trials = session.trials
     if not trials.settings.faults or not any(map(is_shared, trials.runner.world.state.operations.values())):
         return
     for tool in session.vocabulary.tools:
         run = session.start_run()
-        call = _call(session, run, tool)
+        call = call_towards(session, run, tool)
         has_effect = call is not None and _has_effect(run, call)
-        may_retry = retries and run.can_call(tool)
         run.end(gives_up=run.progress.failed)
         trial = session.end_run()
         if (violation := session.count_systematic(trial)) is not None:
             yield violation
         if not has_effect or trial.history.is_aborted:
             continue
-        for history in _faults_in_last_turn(trials, trial.history, retries=may_retry):
+        for history in _faults_in_last_turn(trials, trial.history):
             if (violation := session.judge_promoted(history)) is not None:
                 yield violation
 
 
-def _faults_in_last_turn(trials: Trials, usual: History, *, retries: bool) -> Iterator[History]:
+def _faults_in_last_turn(trials: Trials, usual: History) -> Iterator[History]:
     script = usual.script
     points = {event.point for event in usual.events[usual.asked_at[-1] :] if isinstance(event, AtPoint)}
     for place in trials.places(usual):
-        if place.point not in points:
-            continue
-        if is_shared(usual.operations[place.point.operation]):
+        if place.point in points and is_shared(usual.operations[place.point.operation]):
             for injection in trials.core_faults(place):
                 yield from trials.until_given_up(script, EMPTY.plus(injection), usual)
-        elif retries and (lost := Injection(place.point, "lost")) in place.fitting:
-            retrying = _with_retry(script)
-            yield trials.run(retrying, EMPTY.plus(lost), trials.fault_free(retrying))
-
-
-def _with_retry(script: Script) -> Script:
-    """Return a script whose last call is requested again if it fails."""
-    (last,) = calls_of(script.calls[-1])
-    retry = last._replace(call_id=f"{last.call_id}_retry")
-    return replace(script, calls=(*script.calls[:-1], last._replace(if_failed=(retry,))))
 
 
 def fill_matrix(session: Session) -> Iterator[Violation]:

@@ -14,6 +14,7 @@ from sagaproof._machine.live_run import LiveRun, MadeCall
 from sagaproof._machine.routes import Handoff, Routes
 from sagaproof._machine.run_script import Trials
 from sagaproof._machine.tool_effects import Activity, count_effects
+from sagaproof._model.event import Applied, ToolReturned
 from sagaproof._wire.vendor import NotModelled
 from sagaproof.errors import LeakError, UsageError
 
@@ -29,6 +30,7 @@ class Probed(NamedTuple):
 
     made: MadeCall | None = None
     activity: Activity = Activity()
+    error: str = ""
 
 
 class Prober:
@@ -100,10 +102,12 @@ class Prober:
         self._calls[tool] += 1
         self._last_tool = tool
         call = run.draft.new_call(tool, args)
-        before = self._statements()
-        run.take_turn(call)
         runner = self._trials.runner
+        before, logged = self._statements(), len(runner.world.state.log)
+        run.take_turn(call)
         if runner.has_leaked or isinstance(runner.world.state.error, NotModelled):
+            if Applied in map(type, runner.world.state.log[logged:]):
+                self.writers.add(tool)
             run.finish()  # raises, before a later call could be blamed
         activity = run.activity.get(call.call_id, Activity())
         statements = self._statements() - before
@@ -115,7 +119,11 @@ class Prober:
             self.callers.add(tool)
         if run.is_running and len(run.offers) > 1 and tool in run.offers[-2]:
             self.routes.add(run.offers[-2], run.offers[-1], Handoff(tool, args))
-        return Probed(next((made for made in run.made() if made.call_id == call.call_id), None), activity)
+        made = next((made for made in run.made() if made.call_id == call.call_id), None)
+        results = (
+            event.text for event in reversed(runner.world.state.log) if isinstance(event, ToolReturned)
+        )
+        return Probed(made, activity, "" if made is not None else next(results, ""))
 
     def _statements(self) -> Counter[str]:
         return Counter(

@@ -10,8 +10,9 @@ from functools import cache, cached_property
 from itertools import groupby
 from typing import ClassVar, Final, NamedTuple
 
-from sagaproof._checks.mistakes import impact_order
-from sagaproof._checks.protocol import Verdict
+from sagaproof._checks.mistakes import impact_order, is_specific
+from sagaproof._checks.protocol import Verdict, violated
+from sagaproof._machine.tool_action import rulings_of_last_call
 from sagaproof._model.event import AtPoint
 from sagaproof._model.fault import Fault, Observed, applicable
 from sagaproof._model.fault_table import FAULTS
@@ -123,6 +124,14 @@ class Trials:
         if self._judge.errors:
             raise InternalError(self._judge.errors[0].text)
         causes = self._judge.diagnose(history, verdicts.violations)
+        # The checks know the declarations, so a rule only adds what they have passed.
+        is_clean = not any(is_specific(cause.mistake) for cause in causes)
+        for rule, faulted, harm in rulings_of_last_call(history)[:1] if is_clean else ():
+            call = harm.step.call
+            verdict = violated(harm.says, calls=list(dict.fromkeys((call.index, faulted.failed.call.index))))
+            verdicts = Verdicts({**verdicts.violations, rule.slug: verdict}, verdicts.passed)
+            name = call.operation.full
+            causes += (Cause(rule.mistake.value, name, call.first.site, name),)
         problems: dict[Kind, tuple[str, Cause]] = {}
         for slug, cause in sorted(
             zip(verdicts.violations, causes, strict=True),
@@ -194,8 +203,7 @@ class Trials:
     def _is_injectable(self, fault: Fault) -> bool:
         driver = self.subject.driver
         if Phase.MODEL in fault.phases:
-            relay = getattr(driver, "relay", None)
-            return relay is not None and applicable(fault, relay, Phase.MODEL)
+            return any(applicable(fault, relay, Phase.MODEL) for relay in getattr(driver, "relays", ()))
         if fault.learnt is Observed.DEATH:
             return driver.restarts
         return driver.asynchronous or fault.family != "cancel"
@@ -211,10 +219,12 @@ class Trials:
     def core_faults(self, place: Place) -> list[Injection]:
         """Return the core faults of a place, and each of its `plain_failures`.
 
-        Commits and a model have faults of their own. Of those, the simplest of each class counts.
+        A model and commits have faults of their own. Of a commit's, the simplest of each class counts.
         """
         operation = self.runner.world.state.operations[place.point.operation]
-        if not is_shared(operation):
+        if operation.full in RELAYS:
+            return list(place.fitting)
+        if not operation.is_commit:
             return [
                 one
                 for one in place.fitting

@@ -16,8 +16,10 @@ from hypothesis.database import ExampleDatabase
 from hypothesis.errors import Flaky
 from hypothesis.stateful import run_state_machine_as_test
 
-from sagaproof._machine.drawing import independent_examples
+from sagaproof._checks.mistakes import Mistake, is_specific
+from sagaproof._machine.drawing import has_own_rules, independent_examples
 from sagaproof._machine.explore_new_scripts import (
+    call_towards,
     fail_each_tool,
     fill_matrix,
     promote,
@@ -26,14 +28,17 @@ from sagaproof._machine.explore_new_scripts import (
 )
 from sagaproof._machine.profiles import is_saved_only
 from sagaproof._machine.rules import AgentRules
-from sagaproof._machine.run_script import Kind
+from sagaproof._machine.run_script import Kind, Trials
 from sagaproof._machine.session import SearchEnded, Session, Violation
+from sagaproof._machine.tool_table import judge_table_runs, tabulate_tools
 from sagaproof._model.notice import note
 from sagaproof._search.stages import failed_level_note
 from sagaproof.errors import SagaproofError
 
 _RESTARTS_MAX: Final = 5
 """Hypothesis shrinks and saves this many problems of a level. Further ones get only the final pass."""
+
+_EXAMPLES_WITHOUT_EFFECT: Final = 5
 
 _FAULT_FREE_SHARE: Final = 0.1
 _LOWER_LEVEL_SHARE: Final = 0.15
@@ -97,10 +102,10 @@ class _Search:
     def failures(self) -> list[Exception]:
         session = self._session
         runs_before = session.runs_started
-        for trials in session.levels:
-            session.begin_level(trials)
+        for trials in () if self._is_futile() else session.levels:
+            self._begin_level(trials)
             self._search_level()
-            if session.seen or self._user_error is not None:
+            if session.has_specific_problem or self._user_error is not None:
                 break
         if self._skip is not None and session.runs_started == runs_before:
             self._user_error = self._skip
@@ -108,17 +113,47 @@ class _Search:
         # The few examples of a lower level can miss a problem that a higher one then finds.
         while self._user_error is None and (below := session.failing_below()) is not None:
             lower, trial = below
-            session.begin_level(lower)
-            self._raised.clear()
+            self._begin_level(lower)
             session.count_systematic(trial)
             self._search_level()
             violations = self._shrink()
         self._add_notes()
         return [*violations, *filter(None, [self._user_error])]
 
+    def _is_futile(self) -> bool:
+        """Return whether no probe, no call of any tool and none of a few examples has an effect.
+
+        That is a mistake in the set-up, which hundreds of examples would only show later.
+        """
+        session = self._session
+        if (
+            session.vocabulary.has_effect
+            or has_own_rules(self._machine)
+            or Phase.generate not in self._how.phases
+        ):
+            return False
+        for tool in session.vocabulary.tools:
+            run = session.start_run()
+            call_towards(session, run, tool)
+            run.end(gives_up=False)
+            trial = session.end_run()
+            if trial.history.effects:
+                return False
+            session.tables.count_trial(trial, {})
+        self._generate(min(self._how.max_examples, _EXAMPLES_WITHOUT_EFFECT), fault_free=True)
+        return not (session.tables.effects or session.seen) and self._user_error is None
+
+    def _begin_level(self, trials: Trials) -> None:
+        session = self._session
+        session.begin_level(trials)
+        self._raised.clear()
+        if trials is not session.levels[-1]:
+            # The machine's own level shrinks it, unless another problem ends the search before that.
+            session.passed_over.add(Kind(Mistake.NO_ROLLBACK.value))
+
     @property
     def _is_over(self) -> bool:
-        return self._user_error is not None or (self._stops_at_first and bool(self._session.seen))
+        return self._user_error is not None or (self._stops_at_first and self._session.has_specific_problem)
 
     def _search_level(self) -> None:
         session, examples = self._session, self._how.max_examples
@@ -126,10 +161,10 @@ class _Search:
         is_own = trials is session.levels[-1]
         if trials is session.levels[0] and trials.settings.faults:
             self._generate(int(examples * _FAULT_FREE_SHARE), fault_free=True)
-        if not is_own and not session.seen:
+        if not is_own and not session.has_specific_problem:
             self._generate(int(examples * _LOWER_LEVEL_SHARE))
             self._add_systematic_runs(promotes=False)
-        if is_own or session.seen:  # the level that is reported gets the whole budget
+        if is_own or session.has_specific_problem:  # the level that is reported gets the whole budget
             self._generate(examples)
             self._add_systematic_runs(promotes=True)
 
@@ -179,8 +214,12 @@ class _Search:
         if gives_up:
             searches.append(reach_compensations(session))
         if calls_any_tool:
+            searches.append(fail_each_tool(session))
+        if calls_any_tool and not session.tools:
             retries = getattr(self._machine, "retry_failed_call", None) is not None
-            searches.append(fail_each_tool(session, retries=retries))
+            repeats = getattr(self._machine, "repeat_call", None) is not None
+            searches.append(tabulate_tools(session, retries=retries, repeats=repeats))
+        searches.append(judge_table_runs(session))
         searches.append(fill_matrix(session))
         if promotes:
             searches.append(promote(session, self._promoted_max, is_enough=lambda: self._is_over))
@@ -193,7 +232,8 @@ class _Search:
         session = self._session
         violations = dict(self._raised)
         for kind, trial in session.seen.items():
-            if self._stops_at_first and violations and kind not in violations:
+            has_first = any(is_specific(known.problem) for known in violations)
+            if self._stops_at_first and has_first and kind not in violations:
                 session.omitted.add(kind)
             else:
                 violations.setdefault(kind, Violation(trial, kind))
@@ -206,7 +246,7 @@ class _Search:
         for text, gap in session.unmodelled_gaps():
             session.trials.runner.note(text, gap)
         level = session.trials.settings.level
-        if session.seen and len(session.levels) > 1:
+        if session.has_specific_problem and len(session.levels) > 1:
             levels = [trials.settings.level for trials in session.levels]
             session.notices.append(note(failed_level_note(levels, level)))
         if self._user_error is not None:

@@ -54,6 +54,7 @@ class ArgumentSchema:
         ]
         self.examples = [value for value in given if value not in (None, "", [], {})]
         """Its examples and its default."""
+        self.has_properties = bool(inner.get("properties"))
         self.format: str = inner.get("format", "")
         self.is_plain = bool(self.enum) or (
             inner.keys() - _ANNOTATIONS <= {"type"} and self.type in (None, *_SCALARS)

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
 from hypothesis import currently_in_test_context, event
 
+from sagaproof._checks.analysis.agent_steps import can_roll_back
+from sagaproof._checks.mistakes import is_specific
 from sagaproof._machine.choices import Choices
 from sagaproof._machine.codegen import source_of
 from sagaproof._machine.live_run import LiveRun
@@ -18,12 +20,13 @@ from sagaproof._machine.statistics import Matrix, Tables, ToolCount
 from sagaproof._machine.untested_tools import untested_tools
 from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._model.history import History
-from sagaproof._model.notice import Notice
-from sagaproof._model.plan import EMPTY, Plan
+from sagaproof._model.notice import Notice, note
+from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import Script
 from sagaproof._problems.cause import Cause
 from sagaproof._run.agent import MissingField
 from sagaproof._run.unmodelled import UnmodelledRequests
+from sagaproof._search.campaign import ToolAnswers
 from sagaproof._search.candidates import cells_of
 from sagaproof._search.coverage import Coverage
 from sagaproof.errors import SagaproofError
@@ -78,6 +81,8 @@ class Session:
         omitted: The kinds that were seen, but are not reported because the search stops at the first.
         promoted: The scripts that were the first to reach a cell of the fault matrix.
         unmodelled: The requests that a dialect lacks. Their runs are neither judged nor counted.
+        tools: The answers about each tool that has had an effect in its systematic run.
+        unjudged: The runs behind those answers whose faults belong to a higher level than the first.
         notices: Where the search stopped, and the compensations that never ran. None fails the machine.
         on_problem: Is called when a level first shows a kind of problem, long before the search ends.
     """
@@ -94,6 +99,8 @@ class Session:
             write_tools={tool: ToolCount() for tool in vocabulary.write_tools},
             application_calls=vocabulary.routes.application_calls,
         )
+        self.tools: dict[str, ToolAnswers] = {}
+        self.unjudged: list[tuple[Script, Injection]] = []
         self.notices: list[Notice] = []
         self.on_problem: Callable[[Cause], None] = lambda _cause: None
         self.promotion: Promotion | None = None
@@ -104,6 +111,7 @@ class Session:
         self._stalled = 0
         self._run: LiveRun | None = None
         self._tools_used: set[str] = set()
+        self._has_rollback = False
 
     def begin_level(self, trials: Trials) -> None:
         """Search at one of the `levels`. What was found or tried at another does not count for it."""
@@ -120,6 +128,11 @@ class Session:
         self.promoted: dict[str, tuple[Script, Plan]] = {}
         self._cells: set[object] = set()
         self._fault_free: OrderedDict[str, History] = OrderedDict()
+
+    @property
+    def has_specific_problem(self) -> bool:
+        """Whether this level has shown a problem at which the search may stop."""
+        return _has_specific(self.seen)
 
     def begin_search(self, *, fault_free: bool = False, only_counts: bool = False) -> None:
         """Count examples again. Unless it `only_counts`, fail for any kind that is not passed over."""
@@ -242,7 +255,7 @@ class Session:
                 history = run_if_possible(
                     lower, example.script, example.plan, lower.fault_free(example.script)
                 )
-                if history is not None and (trial := lower.judged(history)).problems:
+                if history is not None and _has_specific((trial := lower.judged(history)).problems):
                     return lower, trial
         return None
 
@@ -273,8 +286,22 @@ class Session:
         for tool, text in untested_tools(self.vocabulary, self.tables, declared).items():
             if tool not in self.unmodelled.by_tool:
                 self.trials.runner.note(f"the tool {tool} {text}", f"the tool {tool}")
+        # Without a rollback, no run could have compensated anything.
+        ignored = {"uncalled"} if self._has_rollback else {"uncalled", "uncompensated"}
         gaps = self.coverage.gaps(declared)
-        self.notices += [gap._replace(fails=False) for gap in gaps if gap.kind != "uncalled"]
+        self.notices += [gap._replace(fails=False) for gap in gaps if gap.kind not in ignored]
+        if unmarked := [name for name, tool in self.tools.items() if tool.omits_is_error]:
+            text = "these tools return a failure without isError, so a client takes it for a result"
+            self.notices.append(note(f"{text}: {', '.join(unmarked)}"))
+
+    def tool_answers(self) -> tuple[ToolAnswers, ...]:
+        """Return the answers about each write tool, also those that the systematic runs could not call."""
+        vocabulary, tables = self.vocabulary, self.tables
+        names = dict.fromkeys([*self.tools, *tables.write_tools, *vocabulary.excluded_writes])
+        return tuple(
+            self.tools.get(name) or ToolAnswers(name, is_exercised=name in tables.tools_with_effect)
+            for name in sorted(names)
+        )
 
     def _compared(self, history: History) -> History:
         """Return the history with the fault-free run that a replay would compare it with."""
@@ -308,6 +335,7 @@ class Session:
         self.tables.count_trial(trial, rule_of)
         self.matrix.add(trial)
         self.coverage.add(trial.history)
+        self._has_rollback |= bool(trial.history.asked_at) and can_roll_back(trial.history)
         for kind, (_, cause) in trial.problems.items():
             if kind not in self.seen:
                 self.on_problem(cause)
@@ -328,3 +356,7 @@ class Session:
             event(f"the saga reported {trial.history.claim}")
             for where, _ in cells:
                 event(f"fault at {where.operation}")
+
+
+def _has_specific(kinds: Iterable[Kind]) -> bool:
+    return any(is_specific(kind.problem) for kind in kinds)

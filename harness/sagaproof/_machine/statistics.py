@@ -12,6 +12,7 @@ from sagaproof._model.event import ToolRequested, ToolReturned
 from sagaproof._model.history import History
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase
+from sagaproof._run.unmodelled import assumed_route
 from sagaproof._search.retries import is_retried
 
 
@@ -101,6 +102,8 @@ class Tables:
     tools_with_effect: set[str] = field(default_factory=set)
     write_tools: dict[str, ToolCount] = field(default_factory=dict)
     tool_errors: dict[str, str] = field(default_factory=dict)
+    assumed_routes: dict[str, str] = field(default_factory=dict)
+    """For each tool, the last request of a fault-free call, if a REST fake has made up its response."""
     why_not: dict[str, Counter[str]] = field(default_factory=dict)
     application_calls: Counter[str] = field(default_factory=Counter)
 
@@ -147,7 +150,7 @@ class Tables:
             activity = activity_in(events, history.operations, history.tables, succeeded=succeeded)
             tool = requests[0].tool
             if activity.has_call:
-                self.tools_with_call.add(tool)
+                self._note_call(tool, "" if history.plan else assumed_route(events, history.operations))
             if activity.has_effect:
                 self.tools_with_effect.add(tool)
             if span.stop <= first_fault and not requests[0].after_end:
@@ -158,6 +161,11 @@ class Tables:
             if tool in self.write_tools:
                 self.write_tools[tool].calls += 1
                 self.write_tools[tool].effects += activity.has_effect
+
+    def _note_call(self, tool: str, route: str) -> None:
+        self.tools_with_call.add(tool)
+        if route:
+            self.assumed_routes.setdefault(tool, route)
 
     def _count_result(self, rule: str, request: ToolRequested, result: ToolReturned) -> None:
         if not rule:

@@ -20,7 +20,11 @@ def untested_tools(vocabulary: Vocabulary, tables: Tables, declared: Iterable[An
     names = [*tables.tool_errors, *vocabulary.tools, *vocabulary.excluded]
     if not vocabulary.is_restricted:
         names += [tool.name for tool in declared if hasattr(tool, "name")]
-    return {name: text for name in dict.fromkeys(names) if (text := _gap(name, vocabulary, tables))}
+    gaps = {name: text for name in dict.fromkeys(names) if (text := _gap(name, vocabulary, tables))}
+    for name in gaps.keys() & tables.assumed_routes.keys():
+        route = tables.assumed_routes[name]
+        gaps[name] += f". It stopped after {route}, whose response may need respond= or openapi= of rest()"
+    return gaps
 
 
 def why_no_effect(vocabulary: Vocabulary, tables: Tables) -> str:
@@ -31,7 +35,7 @@ def why_no_effect(vocabulary: Vocabulary, tables: Tables) -> str:
             f"These tools succeeded without a write that sagaproof can see: {', '.join(unseen)}. {_DECLARE}."
         )
     if suspects or vocabulary.excluded or not tables.tools_ok.issuperset(vocabulary.tools):
-        return "" if tables.calls else "If the tools call your own services, set systems = [observed(...)]."
+        return "" if tables.calls else "If the tools call your own services, set systems = [rest(URL)]."
     remedy = "List a tool that writes in `tools`" if vocabulary.is_restricted else "It needs no machine"
     return f"The agent's tools only read, by their calls, names or annotations. {remedy}."
 

@@ -35,6 +35,8 @@ class Vocabulary:
         excluded: The tools that the rules cannot call, each with the reason.
         is_restricted: Whether the user has listed the tools to call.
         unmodelled: Those of the excluded tools that need a route or a parameter which a dialect lacks.
+        excluded_writes: Those of the excluded tools that are expected to have an effect.
+        has_effect: Whether any probe run had an effect.
     """
 
     tools: Signatures
@@ -50,3 +52,5 @@ class Vocabulary:
     excluded: Mapping[str, str]
     is_restricted: bool
     unmodelled: tuple[str, ...] = ()
+    excluded_writes: tuple[str, ...] = ()
+    has_effect: bool = False

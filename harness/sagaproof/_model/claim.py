@@ -11,6 +11,19 @@ CALL_HEADER: Final = "x-sagaproof-call"
 LOST_MESSAGE: Final = "the message is lost: it is not requeued after the crash, so it counts as completed"
 """The `where` of an ending after a crash that no redelivery follows."""
 
+PARSE_ERRORS = frozenset(
+    {
+        "AttributeError",
+        "IndexError",
+        "JSONDecodeError",
+        "KeyError",
+        "TypeError",
+        "ValidationError",
+        "ValueError",
+    }
+)
+"""The exceptions of code that reads a response of another form than it expects."""
+
 
 class Claim(StrEnum):
     """The outcome that a saga reports. Return a member, or its name, from a test body."""

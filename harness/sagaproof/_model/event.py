@@ -11,6 +11,7 @@ from sagaproof._model.claim import Claim, Ending, ErrorLink
 from sagaproof._model.effect import Binding, Change, Effect, Record
 from sagaproof._model.point import Phase, Point
 
+Hint: TypeAlias = Literal["", "readOnlyHint", "idempotentHint"]
 RetriedBy: TypeAlias = Literal["", "sdk", "transport", "framework"]
 
 
@@ -241,7 +242,7 @@ class ToolRequested(NamedTuple):
 
     It `can_roll_back` if it has a `give_up`: the method of a dispatcher, or a tool that the model is offered.
     `rerun` is above 0 if the model repeats the step under a new id, because the application has started its
-    conversation again that many times.
+    conversation again that many times. `hint` is what the annotations of an MCP tool promise.
     """
 
     at: float
@@ -252,13 +253,15 @@ class ToolRequested(NamedTuple):
     after_end: bool = False
     can_roll_back: bool = True
     rerun: int = 0
+    hint: Hint = ""
 
 
 class ToolReturned(NamedTuple):
     """The agent received the result of a tool call: ok, failed (not applied) or unknown.
 
     An exception counts as unknown, unless it has an `outcome` attribute. An outcome `is_inferred` if it is a
-    model's reading of a free-form message. Then ok only means that it does not look like an error.
+    model's reading of a free-form message. Then ok only means that it does not look like an error. A failure
+    `is_unmarked` if an MCP server returns it without `isError`.
     """
 
     at: float
@@ -266,18 +269,23 @@ class ToolReturned(NamedTuple):
     outcome: str
     text: str
     is_inferred: bool = False
+    is_unmarked: bool = False
 
 
 class Relayed(NamedTuple):
     """The result of a tool call that wrote something was on its way to the agent's model.
 
-    `was_resent` marks one that a fault held up, and that a later request delivered.
+    `was_resent` marks one that a fault held up, and that a later request delivered. If the agent failed
+    after the fault, `caller_tried_again` says that it then got the same message again. `cut_tool` is the tool
+    whose call a fault has cut off in the model's response.
     """
 
     at: float
     point: Point
     fault: str | None
     was_resent: bool = False
+    caller_tried_again: bool = False
+    cut_tool: str = ""
 
     @property
     def phase(self) -> Phase:

@@ -17,11 +17,21 @@ from sagaproof._model.fault import (
     Observed,
     Scope,
 )
-from sagaproof._model.operation import COMMIT, MCP_RESULT, MODEL_REQUEST, Operation
+from sagaproof._model.operation import (
+    COMMIT,
+    HAS_CALLER,
+    MCP_RESULT,
+    MODEL_REQUEST,
+    MODEL_RESPONSE,
+    MODEL_STREAM,
+)
 from sagaproof._model.point import Phase
 
 SWITCH: Final = "switch"
 REDELIVERED: Final = "redelivered"
+ARGUMENTS_CUT: Final = "arguments-cut"
+STREAM_CUT: Final = "stream-cut"
+MESSAGE_RESENT: Final = "message-resent"
 
 _NO, _YES, _LATE, _TWICE, _PARTLY = (
     Application.NO, Application.YES, Application.LATE, Application.TWICE, Application.PARTLY,
@@ -146,11 +156,11 @@ def _commit(name: str, applied: Application, observed: Observed, meaning: str) -
     return Fault(name, 60, "commit", applied, observed, meaning, trait=COMMIT, phases=_BOTH_WAYS, spans=False)
 
 
-def _relay(name: str, number: int, at: Operation, observed: Observed, meaning: str) -> Fault:
-    """Return a fault that keeps the result of a tool from the model."""
+def _relay(name: str, number: int, trait: str, observed: Observed, meaning: str) -> Fault:
+    """Return a fault that comes between the result of a tool and the next turn of the model."""
     return Fault(
         name, number, "agent", _NO, observed, meaning,
-        phases=frozenset({Phase.MODEL}), trait=at.name, spans=False,
+        phases=frozenset({Phase.MODEL}), trait=trait, spans=False,
     )  # fmt: skip
 
 
@@ -362,8 +372,17 @@ _TABLE: Final = (
     _damaged("torn-record", 36, Damage.TORN, "tear", "the process crashes and leaves a partial record"),
     _damaged("corrupt", 36, Damage.CORRUPT, "garble", "the record is corrupted, a crash one write later"),
     _damaged("version", 37, Damage.FOREIGN, "outdate", "a new version cannot read the record"),
-    _relay("model-fails", 65, MODEL_REQUEST, Observed.RAISED, "the request to the model fails"),
-    _relay("result-lost", 66, MCP_RESULT, Observed.RESET, "the result is lost, and the model asks again"),
+    _relay("model-fails", 65, MODEL_REQUEST.name, Observed.RAISED, "the request to the model fails"),
+    _relay(
+        "result-lost", 66, MCP_RESULT.name, Observed.RESET, "the result is lost, and the model asks again"
+    ),
+    _relay(ARGUMENTS_CUT, 69, MODEL_RESPONSE.name, Observed.ANSWER, "the token limit cuts off a tool call"),
+    _relay(STREAM_CUT, 70, MODEL_STREAM.name, Observed.TORN, "the connection drops during a tool call"),
+    _relay("stream-ends", 70, MODEL_STREAM.name, Observed.ANSWER, "the stream ends during a tool call"),
+    _relay(
+        MESSAGE_RESENT, 71, HAS_CALLER, Observed.RAISED,
+        "the request to the model fails, and after an error the caller sends its message again",
+    ),
     _choice(SWITCH, 62, "schedule", "another saga runs first"),
     _choice(REDELIVERED, 63, "redelivery", "the request is delivered again"),
 )  # fmt: skip

@@ -22,6 +22,9 @@ ANY_FIELD = "*"
 UPDATE = "update"
 """The trait of an observed write that is its own undo, and of that undo."""
 
+MAY_READ = "may-read"
+"""The trait of an operation that counts as a write only because of its HTTP method."""
+
 MEANWHILE = ("meddled", "consumed", "bounced")
 """What another writer may do to the object of a call: change it, use it up, or send it back."""
 
@@ -61,7 +64,8 @@ class Vendor(NamedTuple):
     """The failures that an operation of a vendor's API can have.
 
     `faults` are the names of its faults, and `rejection` is the status that it has in place of 422. A stage
-    of a protocol, such as the greeting of an SMTP server, is `part_of` the operation that it prepares.
+    of a protocol, such as the greeting of an SMTP server, is `part_of` the operation that it prepares. An
+    operation `is_assumed` if its fake knows only the conventions of REST.
     """
 
     name: str
@@ -69,6 +73,7 @@ class Vendor(NamedTuple):
     rejection: int
     part_of: str
     route: str
+    is_assumed: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,6 +132,11 @@ class Operation:
         return None if self.restores is None or self.restores[1] == ANY_FIELD else self.restores[1]
 
     @property
+    def is_assumed(self) -> bool:
+        """Whether its responses follow conventions, and not the real service."""
+        return self.vendor is not None and self.vendor.is_assumed
+
+    @property
     def is_commit(self) -> bool:
         """Whether a call is a commit to the user's database."""
         return COMMIT in self.traits
@@ -152,8 +162,15 @@ def _relay(name: str) -> Operation:
 
 MODEL_REQUEST = _relay("model_request")
 MCP_RESULT = _relay("mcp_result")
-RELAYS = {operation.full: operation for operation in (MODEL_REQUEST, MCP_RESULT)}
-"""The ways in which the result of a tool reaches a model. They are points but not calls."""
+MODEL_RESPONSE = _relay("model_response")
+MODEL_STREAM = _relay("model_stream")
+RELAYS = {
+    operation.full: operation for operation in (MODEL_REQUEST, MCP_RESULT, MODEL_RESPONSE, MODEL_STREAM)
+}
+"""The ways between the result of a tool and the next turn of a model. They are points but not calls."""
+
+HAS_CALLER = "has-caller"
+"""The trait of the request to the model if the agent has an entry function, which can be called again."""
 
 
 @dataclass(frozen=True, slots=True)

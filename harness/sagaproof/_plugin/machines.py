@@ -49,6 +49,7 @@ def _lines(result: Mapping[str, Any], campaign: CampaignSummary, *, verbose: boo
     found = {"error": "harness error", "incomplete": "incomplete"}.get(status, found)
     effort = f"{plural(result['examples'], 'example')} in {plural(result['runs'], 'run')}"
     yield f"{result['name']}  {effort}: {found}" + (f"; gaps: {', '.join(gaps)}" if gaps else "")
+    yield from (f"  {line}" for line in campaign["tools"])
     limit = 0 if campaign["failed"] else MESSAGES_MAX  # the problems come first
     for kind, lines in campaign["messages"].items():
         shown = lines if verbose else lines[:limit]
@@ -64,7 +65,7 @@ def _lines(result: Mapping[str, Any], campaign: CampaignSummary, *, verbose: boo
             f"  {promoted['scripts']} of {promoted['of']} new scripts were run with each single fault: "
             f"{promoted['runs']} runs{left}"
         )
-    if verbose or status == "incomplete":
+    if verbose:
         yield from (f"  {rule} never succeeded: {why}" for rule, why in result["never_went_through"].items())
     if verbose:
         yield from _table("rule", ("drawn", "ran", "refused", "failed"), result["rules"])

@@ -105,7 +105,7 @@ def select_for_plan(
             advice="Select the test that the plan was printed for; it is decorated with @explore.",
         )
     systems = [systems_of_test(exploration_of(getattr(item, "obj", None)), options) for item in explored]
-    late = deferred_operations(plan, {name for some in systems for name in some})
+    late = deferred_operations(plan, {name: one for some in systems for name, one in some.items()})
     known = [_operations(some) for some in systems]
     names = " ".join(name for operations in known for name in operations)
     wanted = {respelled(injection.point.operation, names) for injection in plan} - late

@@ -20,6 +20,7 @@ from sagaproof._report.text.lines import accepted_lines, level_line, sometimes_l
 from sagaproof._report.text.messages import effect_warnings, gap_names, notice_messages
 from sagaproof._report.text.trace import replay_lines
 from sagaproof._report.text.undo_coverage import code_lines
+from sagaproof._report.tool_table import tool_lines
 
 
 class ReportFolder:
@@ -132,6 +133,7 @@ class CampaignSummary(TypedDict):
     gaps: list[str]
     calls: list[str]
     sometimes: list[str]
+    tools: list[str]
     code: dict[str, Any] | None
     whole: str
 
@@ -164,6 +166,7 @@ def summarize_campaign(
         "gaps": gap_names(part),
         "calls": [] if part.replayed is None or part.findings else replay_lines(part.replayed),
         "sometimes": sometimes_lines(part),
+        "tools": tool_lines(part.tools, verbose=verbose),
         "code": None if part.code is None else part.code.model_dump(mode="json"),
         "whole": whole,
     }

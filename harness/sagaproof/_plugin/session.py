@@ -427,8 +427,9 @@ class PytestSession:
             report.outcome, report.longrepr = "passed", None  # the baseline accepts them all
         elif self._config.option.verbose < 2:
             problems = "" if part is None else printable(self._failure_text(part))
-            report.longrepr = machine_failure(error, item, problems) or report.longrepr
-            if are_problems(error):
+            failure = machine_failure(error, item, problems)
+            if failure is not None:
+                report.longrepr = failure
                 self._omit_captured_output(report)
 
     def show_interrupted(self, result: MachineResult) -> None:

@@ -131,6 +131,12 @@ _GENERAL: Final[dict[str, str]] = {
     _M.AGENT_MISINFORMED: """
         Return each result to the tool call that it belongs to. Say 'ok' only after a success, 'failed' only
         after a definite rejection, and 'unknown' otherwise.""",
+    _M.CUT_CALL_EXECUTED: """
+        Run a tool only if the response has ended with the finish reason for tool calls, and never complete or
+        repair its arguments. Otherwise ask the model again.""",
+    _M.WRONG_TOOL_HINT: """
+        Clients run a read-only tool without asking, and repeat an idempotent one. Remove that annotation from
+        the tool that calls {operations}, or make it true.""",
     _M.WRONG_ORDER: """
         Compensate the most recent step first. If the order of these steps does not matter, list them in
         independent= of @explore or of the machine.""",
@@ -269,7 +275,9 @@ def _duplicate_write(operation: Operation, _operations: Operations, conduct: Con
     own_retry = """Your code repeats {operations}: repeat it only if it certainly had no effect (429, 503,
         connection refused), and never after a timeout, another 5xx or a success."""
     yield _NO_KEY.get(conduct.repeat, own_retry)
-    if operation.vendor is not None:
+    if operation.is_assumed:
+        yield "If the service accepts an idempotency key, send the same one with each attempt."
+    elif operation.vendor is not None:
         yield f"{operation.vendor.name} has no idempotency key for {OPERATIONS}."
     elif CALLABLE in operation.traits:
         yield "If a repetition of {operations} changes nothing, declare idempotent=True in world.tool()."
@@ -277,6 +285,10 @@ def _duplicate_write(operation: Operation, _operations: Operations, conduct: Con
         yield """No idempotency key is declared for {operations}. If the service accepts one, send it and
             declare it with key= in observed(); if a repetition changes nothing, declare idempotent=True in
             write()."""
+
+
+def _repeated_tool_call(operation: Operation, operations: Operations, conduct: Conduct) -> Iterator[str]:
+    return _duplicate_write(operation, operations, conduct._replace(repeat=conduct.repeat or Repeat.AGENT))
 
 
 def _double_compensation(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
@@ -375,6 +387,8 @@ def _missing_compensation(operation: Operation, operations: Operations, conduct:
     when, otherwise = _WHEN_TO_COMPENSATE[conduct.order], _WITHOUT_COMPENSATION[conduct.order]
     if operation.restores is not None:
         yield f"If {when}, restore the previous value of {OPERATIONS}."
+    elif operation.is_assumed:
+        yield f"If {when}, take {OPERATIONS} back, provided that the service can. Otherwise {otherwise}."
     elif undos:
         yield f"If {when}, compensate {operation.full} by passing its id to {undos[0]}."
     elif operation.vendor is not None:
@@ -414,6 +428,11 @@ def _false_failure(_operation: Operation, _operations: Operations, conduct: Cond
 
 
 def _redelivery(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
+    if conduct.repeat is Repeat.RESEND:
+        yield """A caller that gets an error sends its message again, and the model repeats {operations}. Make
+            that write safe to repeat, with a unique constraint or a key from its arguments. Or compensate
+            before you report the error, or store the conversation and continue it."""
+        return
     if not conduct.skipped:
         yield _GENERAL[_M.REDELIVERY]
         return
@@ -425,6 +444,7 @@ def _redelivery(operation: Operation, _operations: Operations, conduct: Conduct)
 
 _SPECIFIC: Final[dict[str, Callable[[Operation, Operations, Conduct], Iterator[str]]]] = {
     _M.DUPLICATE_WRITE: _duplicate_write,
+    _M.REPEATED_TOOL_CALL: _repeated_tool_call,
     _M.DOUBLE_COMPENSATION: _double_compensation,
     _M.INCOMPLETE_COMPENSATION: _incomplete_compensation,
     _M.INEFFECTIVE_COMPENSATION: _ineffective_compensation,

@@ -16,6 +16,7 @@ from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.analysis.crash import crash_after
 from sagaproof._checks.analysis.responses import POOR
 from sagaproof._checks.analysis.retries import too_soon
+from sagaproof._checks.analysis.tool_hints import broken_hint
 from sagaproof._checks.analysis.uncertainty import in_doubt, is_confirmed, is_found, pivot_calls
 from sagaproof._checks.catalogue import TRAITS
 from sagaproof._checks.fate.derive import fates_of
@@ -25,7 +26,7 @@ from sagaproof._checks.fate.record import Fate, Reason, Repeat, Visibility
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._checks.protocol import Verdict
 from sagaproof._model.cached import cached
-from sagaproof._model.claim import LOST_MESSAGE, Claim
+from sagaproof._model.claim import LOST_MESSAGE, PARSE_ERRORS, Claim
 from sagaproof._model.event import HandlerReturned, Notified, Redelivered, Sent, ToolReturned, Woke
 from sagaproof._model.fault import Observed
 from sagaproof._model.fault_table import FAULTS
@@ -40,17 +41,6 @@ from sagaproof._words import is_money_field
 
 _LOOKS_SUCCESSFUL: Final = frozenset({Observed.SOFT, Observed.ACCEPTED})
 _UNUSABLE: Final = frozenset({Observed.GARBAGE, Observed.EMPTY, *POOR, *_LOOKS_SUCCESSFUL})
-_PARSE_ERRORS: Final = frozenset(
-    {
-        "AttributeError",
-        "IndexError",
-        "JSONDecodeError",
-        "KeyError",
-        "TypeError",
-        "ValidationError",
-        "ValueError",
-    }
-)
 _NEEDS_MEMORY: Final = frozenset({Mistake.INCOMPLETE_ESCALATION, Mistake.AGENT_MISINFORMED})
 _NOTHING_REPORTED: Final = (
     Mistake.MISSING_COMPENSATION,
@@ -58,6 +48,13 @@ _NOTHING_REPORTED: Final = (
     Mistake.UNKNOWN_OUTCOME,
 )
 _ALSO_ABOUT_LEFTOVERS: Final = frozenset({Mistake.ROWS_LEFT, Mistake.UNHANDLED_CANCELLATION})
+
+_DUPLICATE_BY: Final[dict[Repeat | None, Mistake]] = {
+    Repeat.AGENT: Mistake.REPEATED_TOOL_CALL,
+    Repeat.LOST_RESULT: Mistake.REPEATED_TOOL_CALL,
+    Repeat.RESEND: Mistake.REDELIVERY,
+}
+"""A tool cannot keep these from repeating it, so the fix is another than for a retry of its own."""
 
 
 def diagnose(history: History, violations: Mapping[str, Verdict], policy: Policy) -> tuple[Cause, ...]:
@@ -99,9 +96,12 @@ class _Diagnosis:
 
     def cause_of(self, slug: str) -> Cause:
         call = self._call_of(slug)
+        if self._violations[slug] == self._broken_hint:
+            return self._cause(Mistake.WRONG_TOOL_HINT, call)._replace(unless=())
         mistake = TRAITS[slug].mistake if slug in TRAITS else None
-        if mistake is None:
-            return self._cause(slug, call)
+        return self._cause(slug, call) if mistake is None else self._built_in_cause(slug, mistake, call)
+
+    def _built_in_cause(self, slug: str, mistake: Mistake, call: Call | None) -> Cause:
         is_about_leftovers = TRAITS[slug].shows == "leftover" or mistake in _ALSO_ABOUT_LEFTOVERS
         no_rollback = self._no_rollback(mistake) if is_about_leftovers else None
         if cause := no_rollback or self._disruption:
@@ -113,6 +113,10 @@ class _Diagnosis:
         if mistake is Mistake.SILENT_COMPENSATION_FAILURE and call is not None:
             return self._compensation_past_pivot() or self._failed_compensation(call)
         return self._damage or self._declared_cause(slug, mistake, call)
+
+    @cached
+    def _broken_hint(self) -> Verdict | None:
+        return broken_hint(self._history)
 
     def _declared_cause(self, slug: str, mistake: Mistake, call: Call | None) -> Cause:
         """Return the mistake that a check declares, at the first of its calls that can be to blame."""
@@ -212,7 +216,7 @@ class _Diagnosis:
             return None
         if half_done := self._half_done_tool(call):
             return half_done
-        cause = self._cause(Mistake.IGNORED_FAILURE, call)
+        cause = self._cause(Mistake.IGNORED_FAILURE, call, Mistake.AGENT_MISINFORMED)
         if call.operation.writes:
             return cause
         return cause._replace(operation=call.operation.step, step=call.operation.step)
@@ -242,12 +246,17 @@ class _Diagnosis:
         # An agent that is told that a call failed is right to make it again.
         was_reported_failed = any(event.outcome == "failed" for event in self._history.of(ToolReturned))
         unless = [Mistake.AGENT_MISINFORMED] if was_reported_failed else []
-        cause = self._cause(Mistake.DUPLICATE_WRITE, call, *unless)
+        cause = self._cause(_DUPLICATE_BY.get(repeat, Mistake.DUPLICATE_WRITE), call, *unless)
         return cause._replace(conduct=Conduct(repeat, sent_key=cause.conduct.sent_key))
 
     def _incomplete_escalation(self, call: Call, *likewise: str) -> Cause:
         # A saga cannot name an effect that it does not keep track of.
-        unless = (Mistake.MISSING_COMPENSATION, Mistake.DUPLICATE_WRITE, *likewise)
+        unless = (
+            Mistake.MISSING_COMPENSATION,
+            Mistake.DUPLICATE_WRITE,
+            Mistake.REPEATED_TOOL_CALL,
+            *likewise,
+        )
         return self._cause(Mistake.INCOMPLETE_ESCALATION, call, *unless)
 
     @cached
@@ -287,8 +296,9 @@ class _Diagnosis:
         step = forward.operation.full
         if target is None and operation.undoes and (call.phase is Phase.UNDO or not self._is_usual(step)):
             step = f"{operation.system}.{operation.undoes[0]}"
-        if step in self._rekeyed and mistake not in {Mistake.DUPLICATE_WRITE, Mistake.RACE}:
-            unless = (Mistake.DUPLICATE_WRITE, *unless)
+        duplicates = (Mistake.DUPLICATE_WRITE, Mistake.REPEATED_TOOL_CALL)
+        if step in self._rekeyed and mistake not in {*duplicates, Mistake.RACE}:
+            unless = (*duplicates, *unless)
         if mistake in _NEEDS_MEMORY and self._crashed_after(call):
             unless = (*unless, Mistake.FORGOTTEN_AFTER_CRASH)
         if mistake == Mistake.MISSING_ESCALATION and self._showing(Mistake.PIVOT_BEFORE_COMMIT):
@@ -641,7 +651,7 @@ class _Diagnosis:
         is_unusable = (
             len(call.arrivals) == 1 and call.last_told is not None and call.last_told.learnt in _UNUSABLE
         )
-        return call if is_unusable and (error.call == call.index or error.type in _PARSE_ERRORS) else None
+        return call if is_unusable and (error.call == call.index or error.type in PARSE_ERRORS) else None
 
     def _crashed_after(self, call: Call) -> bool:
         return crash_after(self._history, call.started) is not None
@@ -649,7 +659,7 @@ class _Diagnosis:
     def _false_success(self) -> Cause | None:
         for mistake in (Mistake.AGENT_MISINFORMED, Mistake.FORGOTTEN_AFTER_CRASH):
             for slug in self._showing(mistake):
-                if TRAITS[slug].shows == "symptom":
+                if TRAITS[slug].shows == "symptom" and self._violations[slug] != self._broken_hint:
                     return self._cause(mistake, self._call_of(slug))
         if self._policy.refused(self._fates.missing) and (cause := self._lost_work()):
             return cause

@@ -78,6 +78,8 @@ def cells_of(row: FailurePart) -> Cells:
 
 def _cells(row: FailurePart) -> Cells:
     script = "" if row.script == OPAQUE.name else f" in script {one_line(row.script)}"
+    if row.script == row.action:  # the row of a tool
+        script = f" in {row.action}"
     caller = f"{row.caller} {' or '.join(row.errors)}".rstrip()
     if row.is_logged:
         caller += "; an error is logged"
@@ -130,7 +132,7 @@ def row_lines(row: FailurePart) -> list[str]:
         f"   caller sees     {cells.caller}",
         f"   second attempt  {cells.second}",
         *(f"   warning         {text}" for text in row.warnings),
-        f"   replay          {row.replay}",
+        f"   replay          {row.replay}" if row.replay else f"   plan            {row.plan}",
     ]
 
 

@@ -466,11 +466,12 @@ class SecondAttemptPart(Part):
 class FailurePart(Part):
     """A row of the failure table: one outcome when the call `fails`, at `site`, with any of the `faults`.
 
-    `step` is the number of that call, and `action` the function or route of an audit. The writes in `stays`
-    are in place afterwards, those in `undone` were compensated, those in `afterwards` belong to the error
-    path, and the `missing` ones were not made. `caller` says how the saga ends, and `errors` has the classes
-    that it raises. Of `stays`, the `guessed` calls are only assumed to be writes. `mocked_as` says how an
-    audit has failed the mock of an unknown client. The row `is_doubtful` if a handler depends on a guess.
+    `step` is the number of that call, and `action` the function, route or tool that makes it. The writes in
+    `stays` are in place afterwards, those in `undone` were compensated, those in `afterwards` belong to the
+    error path, and the `missing` ones were not made. `caller` says how the saga ends, and `errors` has the
+    classes that it raises. Of `stays`, the `guessed` calls are only assumed to be writes. `mocked_as` says
+    how an audit has failed the mock of an unknown client. The row `is_doubtful` if a handler depends on a
+    guess.
     `warnings` are the findings of the audit's rules that are no problems.
 
     The `state` is "left" if a write stays that the saga saw succeed, "unconfirmed" if only writes stay that
@@ -503,6 +504,25 @@ class FailurePart(Part):
     def has_leftovers(self) -> bool:
         """Whether the failure leaves a write behind."""
         return self.state in {"left", "unconfirmed"}
+
+
+class ToolPart(Part):
+    """The answers of a machine about one write tool. Each is None if no run could give it.
+
+    A tool `is_exercised` if a call had an effect. It `writes_twice` if one call can repeat a write, and it
+    `stops_half_done` if one can leave some of its writes without the others. It `is_safe_to_repeat` if a
+    second call with the same arguments adds nothing. It `tells_truth` if, after a timeout, its result is
+    neither a false success nor like that of a rejection. An MCP tool `omits_is_error` if it returns a failure
+    as an ordinary result.
+    """
+
+    name: str
+    is_exercised: bool
+    writes_twice: bool | None
+    stops_half_done: bool | None
+    is_safe_to_repeat: bool | None
+    tells_truth: bool | None
+    omits_is_error: bool
 
 
 class ReplayPart(Part):
@@ -574,7 +594,8 @@ class ScenarioPart(Part):
     `unchecked` names gaps that do not fail a test, such as database writes or a flaky finding, with details
     in `notes`. `examples` is set for an `AgentMachine`, which runs that many generated examples and searches
     no set of plans completely. `notes`, `unchecked`, `incomplete`, `errors` and `gaps` are derived from
-    `notices`. `failures` is the failure table, which has no effect on the status.
+    `notices`. `failures` is the failure table, which has no effect on the status. `tools` sums it up for each
+    write tool of a machine.
     """
 
     name: str
@@ -610,6 +631,7 @@ class ScenarioPart(Part):
     examples: int | None = None
     notices: tuple[NoticePart, ...] = ()
     failures: tuple[FailurePart, ...] = ()
+    tools: tuple[ToolPart, ...] = ()
 
     @property
     def level(self) -> str:

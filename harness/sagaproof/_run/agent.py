@@ -7,7 +7,7 @@ passes them to a dispatcher, and a framework asks for them through its model.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Generator, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final, Self
 
@@ -15,11 +15,12 @@ from sagaproof._drivers.frameworks.messages import GIVE_UP, OfferedTool, Result
 from sagaproof._inject.live import Progress
 from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import GaveUp, ToolRequested, ToolReturned
+from sagaproof._model.event import GaveUp, Hint, ToolRequested, ToolReturned
 from sagaproof._model.operation import Operation
 from sagaproof._model.result_paths import value_at
 from sagaproof._model.script import AfterRestart, Answer, OtherWrite, Script, ToolCall, Wait, calls_of
 from sagaproof._run.concurrent_writes import apply_concurrent_write
+from sagaproof._run.unmodelled import note_unusable_response
 from sagaproof.errors import UsageError
 
 _FAILED: Final = object()
@@ -51,6 +52,7 @@ class Agent:
         """Set while it goes through turns that a checkpoint has kept. Waits and other writes are skipped."""
         self.can_roll_back = True
         """Whether it has a `give_up` to call."""
+        self.hints: Mapping[str, Hint] = {}
         self._made: list[Sequence[ToolCall]] = []
         self._forgotten = self._reruns = 0
         self._offered: Sequence[OfferedTool] | None = None
@@ -124,8 +126,14 @@ class Agent:
         outcome = _outcome(result)
         text = str(getattr(result, "text", result)) if outcome != "ok" else ""
         is_inferred = isinstance(result, Result) and result.is_inferred
-        self._log(ToolReturned(self._now, step, outcome, text, is_inferred))
+        is_unmarked = isinstance(result, Result) and result.is_unmarked
+        self._log(ToolReturned(self._now, step, outcome, text, is_inferred, is_unmarked))
         request = self._waiting.pop(step)
+        if outcome != "ok" and self._first + 1 == len(self._results):  # it is alone in its turn
+            state = self._world.state
+            note_unusable_response(
+                state, state.log[self._turn_start :], text, has_faults=bool(self._world.gate.plan)
+            )
         if outcome == "ok":
             self._world.gate.actor.calls.requested.mark_succeeded(request)
             has_value = hasattr(result, "outcome") and hasattr(result, "value")
@@ -221,11 +229,9 @@ class Agent:
         self._first, self._turn_start = len(self._results), len(self._world.state.log)
         self._results += [_FAILED] * len(calls)
         for step, call in enumerate(calls, start=self._first + 1):
-            self._log(
-                ToolRequested(
-                    self._now, step, call.tool, call.args, call.call_id, after_end, self.can_roll_back, rerun
-                )
-            )
+            request = ToolRequested(self._now, step, call.tool, call.args, call.call_id, after_end)
+            hint = self.hints.get(call.tool, "")
+            self._log(request._replace(can_roll_back=self.can_roll_back, rerun=rerun, hint=hint))
             self._waiting[step] = RequestedCall(call.call_id or step, call.tool, repr(call.args))
         self._world.gate.actor.calls.requested.begin(self._waiting.values())
         yield calls

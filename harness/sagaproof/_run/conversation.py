@@ -15,6 +15,7 @@ from sagaproof._drivers.frameworks.driver import ModelDriver
 from sagaproof._drivers.frameworks.final_response import final_response, give_up_arguments
 from sagaproof._drivers.frameworks.messages import (
     GIVE_UP,
+    ModelCutOff,
     ModelStillUnavailable,
     ModelUnavailable,
     Request,
@@ -29,7 +30,8 @@ from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Called, Ended, Event, Relayed, Responded, ToolRequested, ToolReturned
-from sagaproof._model.operation import MODEL_REQUEST
+from sagaproof._model.fault_table import MESSAGE_RESENT
+from sagaproof._model.operation import MODEL_REQUEST, MODEL_RESPONSE, MODEL_STREAM, Operation
 from sagaproof._model.point import Phase
 from sagaproof._model.script import ToolCall
 from sagaproof._run.agent import Agent
@@ -49,7 +51,7 @@ async def converse(
     """Run the framework of one process, and return the outcome. `has_claim` says that `claim=` reads it."""
     conversation = _Conversation(driver, world, agent, restarted=restarted)
     try:
-        result = await driver.run(world, conversation.respond, restarted=restarted)
+        result = await conversation.run(has_claim=has_claim)
     except Exception as error:
         conversation.raise_own_error(error)
         conversation.require_use(error)
@@ -106,6 +108,34 @@ class _Conversation:
         self._repeats = 0
         self._has_begun = self._has_finished = False
         self._error: BaseException | None = None
+
+    async def run(self, *, has_claim: bool) -> Any:
+        """Run the agent and return its result. If the plan says so, its caller tries again after an error."""
+        attempt = partial(self._driver.run, self._world, self.respond, restarted=self._restarted)
+        try:
+            result = await attempt()
+        except Exception as error:
+            self.raise_own_error(error)
+            if not self._resends():
+                raise
+        else:
+            # An agent that returns no outcome can only have answered with an apology.
+            if has_claim or is_claim(result) or not self._resends():
+                return result
+        return await attempt()
+
+    def _resends(self) -> bool:
+        """Return whether the caller of an agent that has failed sends its message again, and log that."""
+        if not self._is_interrupted or self._world.gate.actor.process.dead:
+            return False
+        at, failed = self._last_relay()
+        since = self._log[at:]
+        # After an escalation, a person has taken over. A further failure has to reach the checks.
+        has_escalated = any(isinstance(event, Called) and event.phase is Phase.ESCALATE for event in since)
+        if failed.fault != MESSAGE_RESENT or has_escalated or has_failure(since):
+            return False
+        self._log[at] = failed._replace(caller_tried_again=True)
+        return True
 
     def respond(self, request: Request) -> Response:
         """Return the model's response. An exception is raised again later, in case it is swallowed."""
@@ -212,7 +242,7 @@ class _Conversation:
         elif not self._has_finished:
             if self._is_interrupted:
                 self._continue_with(request)
-            self._receive_or_fail()
+            self._receive_or_fail(request)
             self._advance()
         if self._pending:
             return self._without_result() if request.is_parallel else self._without_result()[:1]
@@ -225,7 +255,7 @@ class _Conversation:
 
     def _respond_to_side_request(self, request: Request) -> Response:
         if not self._without_result():
-            self._receive_or_fail()
+            self._receive_or_fail(request)
         if self._is_interrupted and self._knows(request, self._sent[-1]):
             self._is_interrupted = False
             self._mark_resent()
@@ -233,16 +263,35 @@ class _Conversation:
         has_failed = _outcome(arrived if self._pending else self._results) is Claim.RAISED
         return self._finish(request, completed=not (self._agent.gives_up or has_failed))
 
-    def _receive_or_fail(self) -> None:
+    def _receive_or_fail(self, request: Request) -> None:
         """Take the results that a request brings. Raises `ModelUnavailable` if the plan fails the request."""
         if not self._pending:
             return
         self._receive()
         # After a failed call, the script does not say what a model that starts again would do.
-        if self._agent.has_only_successes and not self._agent.relay(MODEL_REQUEST):
-            self._is_interrupted = True
-            self._world.gate.actor.calls.requested.end()  # what the application does next is no tool call
+        if not self._agent.has_only_successes:
+            return
+        if not self._relay(MODEL_REQUEST):
             raise ModelUnavailable("the model is overloaded")
+        # The response that is cut off is no turn of the script, so that these faults fit any script.
+        offered = {tool.name for tool in request.tools}
+        call = next((call for call in self._sent[-1] if call.args and call.tool in offered), None)
+        for point in (MODEL_RESPONSE, MODEL_STREAM) if request.is_streamed else (MODEL_RESPONSE,):
+            if call is not None and point in self._driver.relays and not self._relay(point):
+                at, failed = self._last_relay()
+                self._log[at] = failed._replace(cut_tool=call.tool)
+                raise ModelCutOff(str(failed.fault), call._replace(call_id=f"{call.call_id}_cut"))
+
+    def _relay(self, point: Operation) -> bool:
+        """Return whether the conversation gets past a point. Otherwise it is interrupted."""
+        if self._agent.relay(point):
+            return True
+        self._is_interrupted = True
+        self._world.gate.actor.calls.requested.end()  # what the application does next is no tool call
+        return False
+
+    def _last_relay(self) -> tuple[int, Relayed]:
+        return [(at, event) for at, event in enumerate(self._log) if isinstance(event, Relayed)][-1]
 
     def _continue_with(self, request: Request) -> None:
         """Take the first request after one that failed. The model repeats the calls that it is not shown."""
@@ -262,8 +311,7 @@ class _Conversation:
 
     def _mark_resent(self) -> None:
         """Record that the application got over the failed request, so that it explains no later failure."""
-        relays = [(at, event) for at, event in enumerate(self._log) if isinstance(event, Relayed)]
-        at, failed = relays[-1]
+        at, failed = self._last_relay()
         self._log[at] = failed._replace(was_resent=True)
 
     @staticmethod

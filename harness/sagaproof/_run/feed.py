@@ -17,6 +17,7 @@ from sagaproof.errors import SagaproofError, UsageError
 async def feed(driver: Driver, agent: Agent) -> Any:
     """Make the calls of an agent, end the saga, and return the outcome that it reports."""
     agent.can_roll_back = getattr(driver, "can_roll_back", True)
+    agent.hints = getattr(driver, "hints", {})
     try:
         for calls in agent.turns():
             await _make_calls(driver, agent, calls)
@@ -43,8 +44,7 @@ async def _make_calls(driver: Driver, agent: Agent, calls: Sequence[ToolCall]) -
 
 async def _make_call(driver: Driver, agent: Agent, call: ToolCall, index: int) -> None:
     result = await _call_tool(driver, call)
-    relay = getattr(driver, "relay", None)
-    if relay is not None and not agent.relay(relay):
+    if not all(map(agent.relay, getattr(driver, "relays", ()))):
         # The model cannot know that the call was made, and asks again. To the checks, it is the same step.
         new_id = f"{call.call_id}_again" if call.call_id else ""
         result = await _call_tool(driver, call._replace(call_id=new_id))

@@ -34,7 +34,7 @@ from sagaproof._run.rollback_errors import rollback_error
 from sagaproof._run.stale_conversation import StaleConversation, require_same_requests
 from sagaproof._run.supervisor import Supervisor
 from sagaproof._run.unintercepted_writes import Bypasses
-from sagaproof._run.unmodelled import UnmodelledRequests
+from sagaproof._run.unmodelled import UnmodelledRequests, note_parse_error
 from sagaproof._sandbox.seeded_data import SeededData
 from sagaproof._wire.vendor import NotModelled
 from sagaproof.errors import NotInjected, SagaproofError, UsageError, suggest
@@ -449,6 +449,7 @@ class Runner:
                 if isinstance(event, HandlerReturned) and event.error:
                     env.note(f"an event handler raised without any fault: {event.error}")
         env.raise_leak()
+        note_parse_error(state)
         if state.error is not None:
             raise state.error
         world.require_undos()

@@ -1,10 +1,21 @@
-"""Find out which of an agent's tools made a request that a dialect does not model."""
+"""Find the requests that a fake does not model, and which of an agent's tools made them."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 
-from sagaproof._model.event import ToolRequested
+from sagaproof._model.claim import PARSE_ERRORS
+from sagaproof._model.event import (
+    Applied,
+    Called,
+    Ended,
+    Event,
+    Relayed,
+    Responded,
+    ToolRequested,
+    ToolReturned,
+)
+from sagaproof._model.operation import Operation
 from sagaproof._wire.vendor import NotModelled
 from sagaproof._world.world import World
 
@@ -47,3 +58,47 @@ class UnmodelledRequests:
         for site, error in self._by_site.items():
             if site not in self._sites_of_tools:
                 yield error
+
+
+def assumed_route(events: Sequence[Event], operations: Mapping[str, Operation]) -> str:
+    """Return the route of the last call if a REST fake has made up its response, or else an empty string."""
+    called = next((event for event in reversed(events) if isinstance(event, Called)), None)
+    if called is None or called.fault is not None:
+        return ""
+    operation = operations[called.point.operation]
+    if operation.vendor is None or not operation.is_assumed:
+        return ""
+    return operation.vendor.route or str(called.args["request"])
+
+
+def note_unusable_response(world: World, turn: Sequence[Event], error: str, *, has_faults: bool) -> None:
+    """End a run whose tool has written something and then failed, although no fault is to blame."""
+    if any(isinstance(event, Called) and event.fault for event in turn) or Applied not in map(type, turn):
+        return  # without a write, the failure leaves nothing that a check could object to
+    is_refused = any(isinstance(event, Responded) and not event.ok for event in turn)
+    if not (is_refused and has_faults):  # an earlier fault may have left the state that is refused
+        _set_error(world, turn, error)
+
+
+def note_parse_error(world: World) -> None:
+    """End a run whose saga has raised while it read a successful response."""
+    ended = next((event for event in reversed(world.log) if isinstance(event, Ended)), None)
+    if ended is None or not ended.ending.errors or ended.ending.errors[0].type not in PARSE_ERRORS:
+        return
+    last = next(
+        (one for one in reversed(world.log) if isinstance(one, Responded | Relayed | ToolReturned)), None
+    )
+    error = ended.ending.errors[0]
+    if isinstance(last, Responded) and last.ok and error.call is None:
+        _set_error(world, world.log, f"{error.type}: {error.text}")
+
+
+def _set_error(world: World, events: Sequence[Event], error: str) -> None:
+    route = assumed_route(events, world.operations)
+    if route and world.error is None:
+        site = next(event.site for event in reversed(events) if isinstance(event, Called))
+        world.error = NotModelled(
+            f"the code cannot use the REST fake's response to {route}: {' '.join(error.split()):.200}",
+            where=site.partition(" < ")[0],
+            advice="Give it the vendor's form with respond= or openapi= of rest().",
+        )

@@ -167,6 +167,19 @@ class RegressionTest(NamedTuple):
     source: str
 
 
+class ToolAnswers(NamedTuple):
+    """The fields of a `ToolPart`, and the rows of the failure table for that tool."""
+
+    name: str
+    is_exercised: bool = False
+    writes_twice: bool | None = None
+    stops_half_done: bool | None = None
+    is_safe_to_repeat: bool | None = None
+    tells_truth: bool | None = None
+    omits_is_error: bool = False
+    rows: tuple[Row, ...] = ()
+
+
 @dataclass(slots=True)
 class Sample:
     """The extra data of a campaign whose scripts and plans were generated, not enumerated.
@@ -179,6 +192,7 @@ class Sample:
     reached: dict[PointClass, Operation] = field(default_factory=dict)
     shrunk: tuple[str, ...] = ()
     tests: dict[str, RegressionTest] = field(default_factory=dict)
+    tools: tuple[ToolAnswers, ...] = ()
 
 
 @dataclass(slots=True)

@@ -15,6 +15,7 @@ from dataclasses import replace
 from itertools import islice
 from typing import Final, NamedTuple
 
+from sagaproof._checks.mistakes import is_specific
 from sagaproof._drivers.protocol import engine_of
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Together
@@ -357,7 +358,8 @@ class Explorer:
         """
 
         def is_new(cause: Cause) -> bool:
-            return self._settings.accepted_ids.isdisjoint((cause.mistake, *cause.unless))
+            is_accepted = not self._settings.accepted_ids.isdisjoint((cause.mistake, *cause.unless))
+            return is_specific(cause.mistake) and not is_accepted
 
         evaluator = Evaluator(self._worker.subject, self._settings)
         for example in (one.example for one in lower.occurrences if is_new(one.cause)):

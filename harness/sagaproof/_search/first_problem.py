@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
+from sagaproof._checks.mistakes import is_specific
 from sagaproof._checks.protocol import RunName
 from sagaproof._drivers.protocol import engine_of
 from sagaproof._model.history import History
@@ -59,7 +60,8 @@ class FirstProblem:
     def offer(self, script: Script, result: RunResult) -> None:
         """Consider a run of the campaign."""
         accepted = self._worker.settings.accepted_ids
-        if self.found or all(cause in self._offered or cause.mistake in accepted for cause in result.causes):
+        new = (cause for cause in result.causes if cause not in self._offered)
+        if self.found or not any(is_specific(one.mistake) and one.mistake not in accepted for one in new):
             return
         self._offered.update(result.causes)
         with suppress(SagaproofError):
@@ -69,7 +71,8 @@ class FirstProblem:
         """Run the suspects, and return the campaign of the first one that shows a new problem."""
         for name, plan in () if self._early is None or self.found else self._early.suspects:
             with suppress(SagaproofError):
-                if name in stores and (failing := self._failing_part(name, plan)):
+                failing = self._failing_part(name, plan) if name in stores else None
+                if failing is not None and any(is_specific(cause.mistake) for cause in failing.causes):
                     campaign = self._alone(stores[name].script, failing.plan)
                     self.found = self._show(campaign)
                     if self.found:

@@ -56,11 +56,14 @@ _BASIC_FAULTS: Final = frozenset(
         "cancel",
         "model-fails",
         "result-lost",
+        "arguments-cut",
+        "stream-cut",
     }
 )
 _STANDARD_FAULTS: Final = _BASIC_FAULTS | {
     *("outage", "429", "500-applied", "commit-lost"),
     *("late", "late-undo", "late-end", "duplicate", "again"),
+    *("stream-ends", "message-resent"),
     *("crash-before", "crash-after", "crash-late"),
 }
 

@@ -66,7 +66,7 @@ def route_for(method: str, path: str, ids: Iterable[str] = ()) -> str:
     segments: list[str] = []
     for segment in path.split("/"):
         if segment and (
-            _looks_like_id(segment, segments) or _DOMAIN.fullmatch(segment) or unquote(segment) in known
+            looks_like_id(segment, segments) or _DOMAIN.fullmatch(segment) or unquote(segment) in known
         ):
             previous = segments[-1] if segments else ""
             name = f"{previous.removesuffix('s')}_id" if previous.isidentifier() else "id"
@@ -78,7 +78,8 @@ def route_for(method: str, path: str, ids: Iterable[str] = ()) -> str:
     return f"{method} {'/'.join(segments) or '/'}"
 
 
-def _looks_like_id(segment: str, before: list[str]) -> bool:
+def looks_like_id(segment: str, before: list[str]) -> bool:
+    """Return whether a segment of a path, which follows those `before` it, is probably an id."""
     if _VERSION.fullmatch(segment):
         return False
     # An id follows the name of its collection, so `/2fa` and `/api/ship2` have none.

@@ -28,7 +28,7 @@ _GUIDE: Final = "docs/guides/dialects.md"
 _UNTRACKED: Final = "untracked"
 _REPLACED: Final = ("_dialect", "_declared", "hosts", "sends", "key_length_max", "key_lifetime_s")
 
-_HTTP_FAULTS: Final = frozenset(
+HTTP_FAULTS: Final = frozenset(
     {
         *("500", "502", "503", "504", "422", "401", "403", "auth-expired", "revoked", "429-bare"),
         *("refused", "outage", "outage-30s", "timeout", "slow", "lost", "500-applied", "503-html", "torn"),
@@ -77,7 +77,7 @@ class VendorDialect(Generic[F]):
     vendor: ClassVar[str] = ""
     speaks_for: ClassVar[type[System]] = System
     hosts: ClassVar[tuple[str, ...]] = ()
-    faults: ClassVar[frozenset[str]] = _HTTP_FAULTS
+    faults: ClassVar[frozenset[str]] = HTTP_FAULTS
     rejection: ClassVar[int] = 400
     key_header: ClassVar[str | None] = None
     key_lifetime_s: ClassVar[float] = LIFETIME_S
@@ -211,11 +211,16 @@ class VendorDialect(Generic[F]):
         is_taken = first is not None and first.args.get(self.key_scope) != scope
         return qualified if is_taken or keys.get(qualified, now) is not None else key
 
-    def _operation_at(self, method: str, path: str) -> tuple[Declared, dict[str, str]]:
+    def _match(self, method: str, path: str) -> tuple[Declared, dict[str, str]] | None:
         for route, known in self._api.routes.get(method, ()):
             found = route.match(method, path)
             if found is not None and self.reserved.isdisjoint(found.values()):
                 return known, found
+        return None
+
+    def _operation_at(self, method: str, path: str) -> tuple[Declared, dict[str, str]]:
+        if (matched := self._match(method, path)) is not None:
+            return matched
         if path.startswith("//"):
             raise self.not_modelled(f"{method} {path[2:]}", "It is outside the path that hosts= gives")
         raise self.not_modelled(
@@ -277,6 +282,11 @@ class VendorDialect(Generic[F]):
 
 DialectSpec: TypeAlias = "str | type[VendorDialect[Any]]"
 """A registered name, a `module:Class`, a class, or "native" for the fake's own API."""
+
+
+def lacks_route(dialect: object, method: str, path: str) -> bool:
+    """Return whether a dialect is that of a vendor, and has no operation for a request."""
+    return isinstance(dialect, VendorDialect) and dialect._match(method, path) is None  # noqa: SLF001
 
 
 def set_dialect(system: System, kind: type[VendorDialect[Any]] | None, *, is_expected: bool = False) -> None:

@@ -19,7 +19,7 @@ from sagaproof.errors import UsageError, suggest
 
 _WORD_START: Final = re.compile(r"(?<=[a-z])(?=[A-Z])")
 
-_ALWAYS: Final = frozenset(
+PROCESS_FAULTS: Final = frozenset(
     name
     for name, fault in FAULTS.items()
     if fault.family in {"activity", "cancel", "clock", "crash", "pause"}
@@ -123,7 +123,7 @@ def _translated(kind: Any, known: Declared, stored: Mapping[str, set[str]]) -> D
             keyed=described.keyed and kind.key_header is not None,
             undo_parts=undo_parts,
             traits=described.traits - ({"meddled"} - dict(described.meanwhile).keys()),
-            vendor=Vendor(kind.vendor, faults | _ALWAYS, rejection, part_of, known.route),
+            vendor=Vendor(kind.vendor, faults | PROCESS_FAULTS, rejection, part_of, known.route),
         ),
     )
 

@@ -16,6 +16,7 @@ def test_the_other_warnings_are_counted(failed, shown):
         "messages": {"warning": warnings},
         "level": "",
         "gaps": [],
+        "tools": [],
     }
     _, *lines, count = machine_lines([{"result": result, "campaign": campaign}], verbose=False)
     assert [line.strip() for line in lines] == warnings[:shown]

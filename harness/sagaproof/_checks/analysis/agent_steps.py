@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -13,10 +14,17 @@ from sagaproof._model.mentions import mentions, mentions_call_id
 from sagaproof._model.point import Phase
 from sagaproof._model.tool_calls import possible_makers
 
+_URL: Final = re.compile(r"\S*/\S+")
+
 
 def can_roll_back(history: History) -> bool:
     """Return whether the agent had a `give_up` at each of its tool calls."""
     return all(request.can_roll_back for request in history.of(ToolRequested))
+
+
+def said_to_model(result: object) -> str:
+    """Return the text of a tool's error without its URLs, which nobody reads as a record of an object."""
+    return _URL.sub("", result.text) if isinstance(result, ToolReturned) else ""
 
 
 def got_over(history: History) -> frozenset[int]:

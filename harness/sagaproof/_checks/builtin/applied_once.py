@@ -22,6 +22,7 @@ from sagaproof._model.timestamps import volatile_fields, without_timestamps, wit
 _REPEATERS: dict[Repeat | None, str] = {
     Repeat.REDELIVERY: " by the next delivery",
     Repeat.RESUME: " after the restart",
+    Repeat.RESEND: " when the caller sent its message again",
     Repeat.RERUN: " when the application ran the agent again",
     Repeat.LOST_RESULT: " when the model asked again for a lost result",
     Repeat.AGENT: " at the agent's request",

@@ -9,6 +9,7 @@ from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.analysis.crash import has_died
 from sagaproof._checks.analysis.human_decisions import does
 from sagaproof._checks.analysis.responses import response_text
+from sagaproof._checks.analysis.tool_hints import broken_hint
 from sagaproof._checks.analysis.uncertainty import came_through
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
@@ -78,7 +79,8 @@ class TruthfulToAgent(Builtin):
     stays. *Unknown* is always allowed. After a restart, the calls that an earlier process made for a step
     still belong to it. Calls of overlapping steps are attributed by the call id in their key or by the tool's
     function, and otherwise ignored. Of two deliveries of one call id, one may be refused if it applies
-    nothing more. Reached when an agent received *ok* or *failed* for a step that writes.
+    nothing more. An MCP tool with `readOnlyHint` changes nothing, and one with `idempotentHint` changes
+    nothing more when it is repeated. Reached when an agent received *ok* or *failed* for a step that writes.
     """
 
     slug = "truthful-to-agent"
@@ -113,7 +115,7 @@ class TruthfulToAgent(Builtin):
                 verdict = _judge(history, step, request, calls)
                 if verdict is not None:
                     return verdict
-        return HELD if reached else NOT_REACHED
+        return broken_hint(history) or (HELD if reached else NOT_REACHED)
 
 
 def _judge(history: History, step: Step, request: StepRequest, calls: list[Call]) -> Verdict | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.agent_steps import Step, can_roll_back, step_of, steps_of
+from sagaproof._checks.analysis.agent_steps import Step, can_roll_back, said_to_model, step_of, steps_of
 from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.fate.interruptions import interrupted_at
 from sagaproof._model.cached import cached
@@ -10,6 +10,8 @@ from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import GaveUp
 from sagaproof._model.history import History
+from sagaproof._model.mentions import mentions, words_of
+from sagaproof._model.operation import MCP_RESULT
 
 
 class Abandonment:
@@ -28,7 +30,17 @@ class Abandonment:
         for undo in undos_for(self._history, effect):
             if step.is_at_work(undo.started):
                 return False  # the tool tried to clean up, so the effect remains because that failed
-        return not self._is_half_done(step)
+        return not self._is_half_done(step) or self._is_named_to_model(effect, step)
+
+    def stands_alone(self, effect: Effect) -> bool:
+        """Return whether an effect is the result of a request to a server, which knows of no task."""
+        return MCP_RESULT.full in self._history.operations and self.explains(effect)
+
+    def _is_named_to_model(self, effect: Effect, step: Step) -> bool:
+        """Return whether a tool that failed halfway says what it has created, so that the model can go on."""
+        texts = [said_to_model(self._history.events[one.until]) for one in step.requests if one.outcome]
+        is_new = not mentions(words_of(step.args), effect.ref)
+        return is_new and mentions(words_of(texts), effect.ref)
 
     @cached
     def _steps(self) -> list[Step]:
@@ -80,4 +92,8 @@ class Abandonment:
             return True
         # A write that failed does not count if another attempt of the same operation made up for it.
         last_attempts = {call.operation.full: call for call in step.calls}
-        return any(call not in applied for call in last_attempts.values())
+        for call in last_attempts.values():
+            # Nor does a repetition that the service refuses because the work is done.
+            if not any(call is done or self._history.same_request(call, done) for done in applied):
+                return True
+        return False

@@ -97,7 +97,9 @@ class _Derivation:
         """Return the record of a step in place, unless the outcome accounts for it."""
         history = self._history
         if self._has_failed:
-            return self._explained(effect, State.REMAINING)
+            return (
+                None if self._abandonment.stands_alone(effect) else self._explained(effect, State.REMAINING)
+            )
         if history.claim is not Claim.COMPLETED:
             return None  # it was cancelled when its work was done
         if history.decided_otherwise:
@@ -140,6 +142,8 @@ class _Derivation:
             # An effect has one record, so its first difference represents the others.
             if (trace.system, trace.table, trace.key) in explained or trace.effect in traces:
                 continue
+            if self._abandonment.stands_alone(history.effects[trace.effect]):
+                continue
             fate = self._explained(history.effects[trace.effect], State.REMAINING)._replace(trace=trace)
             if self._is_escalated(trace, fate.effect):
                 fate = fate._replace(visibility=Visibility.ESCALATED)
@@ -157,8 +161,8 @@ class _Derivation:
         history, evidence = self._history, self._evidence
         rows: dict[int, Fate] = {}
         for row in rows_left(history):
-            if row.effect not in rows:
-                commit = history.effects[row.effect]
+            commit = history.effects[row.effect]
+            if commit.id not in rows and not self._abandonment.stands_alone(commit):
                 why = why_rows_remain(history, commit)
                 visibility = evidence.visibility_of_rows(commit, why)
                 is_raised = evidence.is_raised(commit, why)

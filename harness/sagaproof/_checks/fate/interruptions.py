@@ -12,7 +12,7 @@ from sagaproof._model.effect import Effect
 from sagaproof._model.event import Called, ToolReturned
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
-from sagaproof._model.operation import MCP_RESULT, MODEL_REQUEST
+from sagaproof._model.operation import MCP_RESULT
 from sagaproof._model.tool_calls import has_key
 
 
@@ -24,7 +24,7 @@ def repeats_between(history: History, first: int, again: int) -> Iterator[Repeat
         if relayed.point.operation == MCP_RESULT.full:
             yield Repeat.LOST_RESULT
         elif any(at < rerun < again for rerun in history.reruns_at):
-            yield Repeat.RERUN
+            yield Repeat.RESEND if relayed.caller_tried_again else Repeat.RERUN
 
 
 def has_key_argument(history: History, call: Call) -> bool:
@@ -58,7 +58,7 @@ def interrupted_at(history: History) -> int | None:
         return None
     last_request = history.asked_at[-1]
     for at, relayed in history.failed_relays.items():
-        if at > last_request and relayed.point.operation == MODEL_REQUEST.full and not relayed.was_resent:
+        if at > last_request and relayed.point.operation != MCP_RESULT.full and not relayed.was_resent:
             return at
     # A client that is cancelled gets no result, while the tool of an MCP server may run to its end.
     turn = history.events[last_request:]

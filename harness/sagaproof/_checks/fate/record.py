@@ -55,6 +55,7 @@ class Repeat(Enum):
 
     REDELIVERY = auto()
     RESUME = auto()  # the recovery after a crash
+    RESEND = auto()  # the caller of an agent sent its message again after an error
     RERUN = auto()  # the application ran its agent again after a request to the model had failed
     LOST_RESULT = auto()  # the model called an MCP server again, because it had received no result
     AGENT = auto()

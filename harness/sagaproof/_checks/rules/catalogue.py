@@ -144,6 +144,11 @@ class Ruling(NamedTuple):
         """Whether it fails the test. Otherwise it is a warning."""
         return not self.harm.excuse
 
+    @property
+    def warning(self) -> str:
+        """What the rule has found, and why that is no problem."""
+        return f"{self.harm.says}; only a warning, because {self.harm.excuse} [{self.rule.slug}]"
+
 
 def rulings_of(trials: Trials) -> list[Ruling]:
     """Apply every rule to every run."""

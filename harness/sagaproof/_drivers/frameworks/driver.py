@@ -19,7 +19,7 @@ from sagaproof._drivers.frameworks.messages import (
 )
 from sagaproof._drivers.protocol import recovered
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.operation import MODEL_REQUEST
+from sagaproof._model.operation import MODEL_REQUEST, Operation
 from sagaproof._model.script import Script, ToolCall
 from sagaproof._sandbox.thread_pools import lockstep
 from sagaproof.errors import InternalError, UsageError
@@ -55,7 +55,7 @@ class ModelDriver:
     """
 
     plays_model = True
-    relay = MODEL_REQUEST
+    relays: tuple[Operation, ...] = (MODEL_REQUEST,)
     sees_results = True
     """Whether `outputs_of` finds the results of the tools that the model was not shown."""
     forces_tool = False
@@ -125,7 +125,7 @@ class ModelDriver:
                 "but a model can only make the calls of a script while its agent runs",
                 advice="Pass scripts= with all calls in `calls`.",
             )
-        world.state.declare([self.relay])
+        world.state.declare(self.relays)
         if self._set_up is not None:
             self._set_up(world)
 
@@ -138,7 +138,7 @@ class ModelDriver:
         def record_tools(request: Request) -> Response:
             offered = {tool.name: tool for tool in request.tools}
             if request.output is not None and request.output.name in offered:
-                if len(offered) == 1:
+                if len(offered) == 1 or request.is_forced:
                     self.forces_tool = True
                 else:
                     del offered[request.output.name]  # it only ends the task, so a machine need not try it

@@ -13,6 +13,8 @@ from sagaproof._drivers.frameworks.messages import OfferedTool, Request, Respons
 from sagaproof._model.script import ToolCall
 from sagaproof._words import is_objection
 
+OUTPUT_CALL_ID: Final = "call_output"
+
 _FORMATS: Final = {
     "date": "2030-01-15",
     "date-time": "2030-01-15T12:00:00Z",
@@ -35,7 +37,7 @@ def final_response(request: Request, output: Output | None, *, completed: bool) 
         else:
             value = _fitted(value, schema, smallest_value(schema, text, flag=completed))
         if request.output.name:
-            return [ToolCall(request.output.name, value, "call_output")]
+            return [ToolCall(request.output.name, value, OUTPUT_CALL_ID)]
     return value if isinstance(value, str) else json.dumps(value, default=str)
 
 

@@ -23,6 +23,7 @@ from sagaproof._drivers.protocol import recovered
 from sagaproof._drivers.reported_outcome import is_claim
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
+from sagaproof._model.event import Hint
 from sagaproof._model.operation import MCP_RESULT
 from sagaproof._model.script import Script, ToolCall
 from sagaproof._sandbox.thread_pools import lockstep
@@ -34,7 +35,7 @@ class McpDriver:
     """Connects to the server of `agent`, or to that of `recover` after a crash."""
 
     asynchronous = True
-    relay = MCP_RESULT
+    relays = (MCP_RESULT,)
 
     def __init__(
         self,
@@ -60,6 +61,11 @@ class McpDriver:
         return tuple(tool for tool in self._offered.values() if tool.name not in {GIVE_UP, _FINISH})
 
     @property
+    def hints(self) -> dict[str, Hint]:
+        """What the annotations of each tool promise."""
+        return {name: tool.hint for name, tool in self._offered.items()}
+
+    @property
     def can_roll_back(self) -> bool:
         """Whether the server has a `give_up` tool."""
         return GIVE_UP in self._offered
@@ -79,7 +85,7 @@ class McpDriver:
 
     async def start(self, world: WorldHandle, _script: Script) -> None:
         """Set up the world, and connect."""
-        world.state.declare([self.relay])
+        world.state.declare(self.relays)
         if self._set_up is not None:
             self._set_up(world)
         await self._connect(self._agent.build(world), world)
@@ -110,7 +116,8 @@ class McpDriver:
         )
         text = "\n".join(part["text"] for part in result["content"] if part["type"] == "text")
         output = ToolOutput(text or result.get("structuredContent"), result["isError"])
-        return read_result(output, after_failure=has_failure(world.state.log[began:]))
+        read = read_result(output, after_failure=has_failure(world.state.log[began:]))
+        return read._replace(is_unmarked=read.outcome != "ok" and not output.is_error)
 
     def call_all(self, _calls: Sequence[ToolCall]) -> None:
         """Have the calls of a turn sent as concurrent requests."""
@@ -136,6 +143,10 @@ class McpDriver:
 
 
 def _offered(listed: Mapping[str, Any]) -> OfferedTool:
-    is_read_only = (listed.get("annotations") or {}).get("readOnlyHint")
+    annotations = listed.get("annotations") or {}
+    is_read_only = annotations.get("readOnlyHint")
     writes = None if is_read_only is None else not is_read_only
-    return OfferedTool(listed["name"], listed["inputSchema"].copy, writes)
+    hint: Hint = "idempotentHint" if annotations.get("idempotentHint") else ""
+    return OfferedTool(
+        listed["name"], listed["inputSchema"].copy, writes, "readOnlyHint" if is_read_only else hint
+    )

@@ -8,13 +8,14 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from sagaproof._model.event import Event, Responded
+from sagaproof._model.event import Event, Hint, Responded
 from sagaproof._model.script import PROMPT, ToolCall
 from sagaproof._words import is_error_text, mentions_trouble
 
 __all__ = [
     "GIVE_UP",
     "PROMPT",
+    "ModelCutOff",
     "ModelStillUnavailable",
     "ModelUnavailable",
     "OfferedTool",
@@ -40,6 +41,14 @@ class ModelStillUnavailable(ModelUnavailable):
     """A lasting fault makes a further request fail, and decides about the next one too."""
 
 
+class ModelCutOff(ModelUnavailable):
+    """A `fault` ends the model's response within the arguments of this `call`."""
+
+    def __init__(self, fault: str, call: ToolCall) -> None:
+        super().__init__(fault, call)
+        self.fault, self.call = fault, call
+
+
 class OfferedTool(NamedTuple):
     """A tool that the model may call. `json_schema()` returns the schema of its arguments.
 
@@ -49,6 +58,7 @@ class OfferedTool(NamedTuple):
     name: str
     json_schema: Callable[[], dict[str, Any]]
     writes: bool | None = None
+    hint: Hint = ""
 
 
 class ToolOutput(NamedTuple):
@@ -62,13 +72,16 @@ class Request(NamedTuple):
     """One request to the model. `outputs` holds all tool messages of the conversation, by call id.
 
     If the final response must be structured, `output` has its schema. It is given as a call of that tool, or
-    as JSON text if the name is empty. `is_parallel` says that a response may have several calls.
+    as JSON text if the name is empty. `is_parallel` says that a response may have several calls. If
+    `is_forced`, `output` is an ordinary tool, which the model calls because it has to call one.
     """
 
     tools: Sequence[OfferedTool]
     outputs: Mapping[str, ToolOutput]
     output: OfferedTool | None = None
     is_parallel: bool = True
+    is_streamed: bool = False
+    is_forced: bool = False
 
 
 Response: TypeAlias = str | Sequence[ToolCall]
@@ -81,6 +94,8 @@ class Result(NamedTuple):
     outcome: str
     value: Any
     text: str
+    is_unmarked: bool = False
+    """As in `ToolReturned`."""
 
     @property
     def is_inferred(self) -> bool:

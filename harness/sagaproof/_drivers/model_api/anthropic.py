@@ -13,7 +13,6 @@ from sagaproof._drivers.model_api.api import (
     Message,
     Prompt,
     Reply,
-    arguments_of,
     event_stream,
     only,
 )
@@ -58,23 +57,26 @@ def _messages(message: Json) -> Iterator[Message]:
 def _write(reply: Reply, body: Json, _url: str) -> Response:
     blocks: list[dict[str, Any]] = [] if reply.text is None else [{"type": "text", "text": reply.text}]
     blocks += [
-        {"type": "tool_use", "id": call.call_id, "name": call.tool, "input": arguments_of(call)}
+        {"type": "tool_use", "id": call.call_id, "name": call.tool, "input": reply.arguments_of(call)}
         for call in reply.calls
     ]
+    reason = "tool_use" if reply.calls else "end_turn"
     message = {
         "id": f"msg_{reply.id}",
         "type": "message",
         "role": "assistant",
         "model": body["model"],
         "content": blocks,
-        "stop_reason": "tool_use" if reply.calls else "end_turn",
+        "stop_reason": "max_tokens" if reply.is_cut else reason,
         "stop_sequence": None,
         "usage": _USAGE,
     }
-    return event_stream(_events(message), named=True) if body.get("stream") else json_response(200, message)
+    if not body.get("stream"):
+        return json_response(200, message)
+    return event_stream(_events(message, reply), named=True)
 
 
-def _events(message: Json) -> Iterator[Json]:
+def _events(message: Json, reply: Reply) -> Iterator[Json]:
     yield {"type": "message_start", "message": {**message, "content": [], "stop_reason": None}}
     for index, block in enumerate(message["content"]):
         if block["type"] == "text":
@@ -82,7 +84,7 @@ def _events(message: Json) -> Iterator[Json]:
             delta = {"type": "text_delta", "text": block["text"]}
         else:
             start = {**block, "input": {}}
-            delta = {"type": "input_json_delta", "partial_json": json.dumps(block["input"])}
+            delta = {"type": "input_json_delta", "partial_json": reply.arguments_text(reply.calls[index])}
         yield {"type": "content_block_start", "index": index, "content_block": start}
         yield {"type": "content_block_delta", "index": index, "delta": delta}
         yield {"type": "content_block_stop", "index": index}

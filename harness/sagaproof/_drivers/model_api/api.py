@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from sagaproof._drivers.frameworks.messages import Response as Content
@@ -57,10 +58,14 @@ class Prompt(NamedTuple):
 
 
 class Reply(NamedTuple):
-    """A response of the model. `id` is unique in a run, since frameworks merge messages with equal ids."""
+    """A response of the model. `id` is unique in a run, since frameworks merge messages with equal ids.
+
+    If it `is_cut`, the token limit ends it within the last argument of its call.
+    """
 
     id: str
     content: Content
+    is_cut: bool = False
 
     @property
     def text(self) -> str | None:
@@ -71,6 +76,19 @@ class Reply(NamedTuple):
     def calls(self) -> Sequence[ToolCall]:
         """The tool calls."""
         return () if isinstance(self.content, str) else self.content
+
+    def arguments_text(self, call: ToolCall) -> str:
+        """Return the arguments of a call as JSON."""
+        text = json.dumps(dict(call.args), default=str)
+        # A lenient parser makes a valid call of this, but with another amount or half a text.
+        return text.rstrip('"]}')[:-1] if self.is_cut else text
+
+    def arguments_of(self, call: ToolCall) -> dict[str, Any]:
+        """Return the arguments of a call as JSON data, which can only have whole values."""
+        arguments = dict(json.loads(json.dumps(dict(call.args), default=str)))
+        if self.is_cut:
+            arguments.popitem()
+        return arguments
 
 
 class Api(NamedTuple):
@@ -94,16 +112,6 @@ def only(tools: Mapping[str, Json], names: Iterable[str]) -> dict[str, Json]:
     return {name: tools[name] for name in names if name in tools}
 
 
-def arguments_text(call: ToolCall) -> str:
-    """Return the arguments of a call as JSON."""
-    return json.dumps(dict(call.args), default=str)
-
-
-def arguments_of(call: ToolCall) -> dict[str, Any]:
-    """Return the arguments of a call as JSON data."""
-    return dict(json.loads(arguments_text(call)))
-
-
 def event_stream(events: Iterable[Json | str], *, named: bool = False) -> Response:
     """Return server-sent events. If they are `named`, the name of each is its `type`."""
     lines = []
@@ -112,3 +120,11 @@ def event_stream(events: Iterable[Json | str], *, named: bool = False) -> Respon
             lines.append(f"event: {event['type']}\n")
         lines.append(f"data: {event if isinstance(event, str) else json.dumps(event)}\n\n")
     return Response(200, [("content-type", "text/event-stream")], "".join(lines).encode())
+
+
+def ended_within(stream: Response, arguments: str) -> Response:
+    """Return a stream without the events that follow these arguments. An API may send none in parts."""
+    events = stream.body.split(b"\n\n")
+    quoted = json.dumps(arguments).encode()
+    count = next((number for number, event in enumerate(events, start=1) if quoted in event), 0)
+    return replace(stream, body=b"".join(event + b"\n\n" for event in events[:count]))

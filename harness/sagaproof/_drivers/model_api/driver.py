@@ -7,6 +7,7 @@ import inspect
 import os
 from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
+from dataclasses import replace
 from typing import Any, Final
 
 from sagaproof._drivers.frameworks.driver import ModelDriver
@@ -17,6 +18,8 @@ from sagaproof._drivers.model_api.server import ModelServer
 from sagaproof._drivers.protocol import recovered
 from sagaproof._intercept.model_endpoint import serving
 from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._model.event import Relayed
+from sagaproof._model.operation import HAS_CALLER, MODEL_REQUEST, MODEL_RESPONSE, MODEL_STREAM
 
 _KEYS: Final = ("OPENAI_API_KEY", "ANTHROPIC_API_KEY", "GEMINI_API_KEY")
 """An SDK refuses to create a client without a key."""
@@ -25,6 +28,11 @@ _KEYS: Final = ("OPENAI_API_KEY", "ANTHROPIC_API_KEY", "GEMINI_API_KEY")
 class ApiDriver(ModelDriver):
     """Calls the entry function, and responds to the requests that it sends to a model meanwhile."""
 
+    relays = (
+        replace(MODEL_REQUEST, traits=MODEL_REQUEST.traits | {HAS_CALLER}),
+        MODEL_RESPONSE,
+        MODEL_STREAM,
+    )
     sees_results = False
     advice_if_unused = (
         "The agent must send its tools to the model through httpx, requests or aiohttp, without a mock or a "
@@ -48,7 +56,10 @@ class ApiDriver(ModelDriver):
         """Run the entry function to its end."""
         entry = self._recover if restarted else self.factory
         gate = world.gate
-        server = ModelServer(respond, f"sagaproof_{gate.actor.process.restarts}", gate.hooks.note)
+        name = f"sagaproof_{gate.actor.process.restarts}"
+        if any(isinstance(event, Relayed) and event.caller_tried_again for event in world.state.log):
+            name += "_again"
+        server = ModelServer(respond, name, gate.hooks.note)
         with serving(server), _made_up_keys(), _raising_error_of(server):
             result = entry.build(world) if isinstance(entry, Factory) else recovered(entry, world)
             if inspect.isgenerator(result):

@@ -15,7 +15,6 @@ from sagaproof._drivers.model_api.api import (
     NotUnderstood,
     Prompt,
     Reply,
-    arguments_of,
     event_stream,
     only,
 )
@@ -108,12 +107,15 @@ def _messages(content: Json) -> Iterator[Message]:
 def _write(reply: Reply, _body: Json, url: str) -> Response:
     parts: list[Json] = [] if reply.text is None else [{"text": reply.text}]
     parts += [
-        {"functionCall": {"id": call.call_id, "name": call.tool, "args": arguments_of(call)}}
+        {"functionCall": {"id": call.call_id, "name": call.tool, "args": reply.arguments_of(call)}}
         for call in reply.calls
     ]
     model, _, method = url.partition("?")[0].rpartition("/")[2].rpartition(":")
+    candidate: Json = {"content": {"role": "model", "parts": parts}, "finishReason": "STOP"}
+    if reply.is_cut:  # the API sends only whole calls
+        candidate = {"content": {"role": "model"}, "finishReason": "MAX_TOKENS"}
     response = {
-        "candidates": [{"content": {"role": "model", "parts": parts}, "finishReason": "STOP", "index": 0}],
+        "candidates": [{**candidate, "index": 0}],
         "usageMetadata": _USAGE,
         "modelVersion": model,
         "responseId": reply.id,

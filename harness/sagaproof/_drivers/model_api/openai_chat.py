@@ -16,7 +16,6 @@ from sagaproof._drivers.model_api.api import (
     NotUnderstood,
     Prompt,
     Reply,
-    arguments_text,
     event_stream,
     only,
 )
@@ -71,7 +70,7 @@ def _schema(response_format: Json) -> Json | None:
 
 def _write(reply: Reply, body: Json, _url: str) -> Response:
     message: dict[str, Any] = {"role": "assistant", "content": reply.text}
-    functions = [{"name": call.tool, "arguments": arguments_text(call)} for call in reply.calls]
+    functions = [{"name": call.tool, "arguments": reply.arguments_text(call)} for call in reply.calls]
     reason = "stop"
     if functions and body.get("functions"):  # the deprecated form, without ids
         message["function_call"], reason = functions[0], "function_call"
@@ -81,6 +80,8 @@ def _write(reply: Reply, body: Json, _url: str) -> Response:
             {"id": call.call_id, "type": "function", "function": function}
             for call, function in zip(reply.calls, functions, strict=True)
         ]
+    if reply.is_cut:
+        reason = "length"
     head = {"id": f"chatcmpl-{reply.id}", "created": CREATED, "model": body.get("model", "")}
     head["provider"] = "sagaproof"  # required by clients of OpenRouter, and ignored by others
     if not body.get("stream"):

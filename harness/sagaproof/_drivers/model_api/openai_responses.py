@@ -16,7 +16,6 @@ from sagaproof._drivers.model_api.api import (
     NotUnderstood,
     Prompt,
     Reply,
-    arguments_text,
     event_stream,
     only,
 )
@@ -75,9 +74,9 @@ def _write(reply: Reply, body: Json, _url: str) -> Response:
         "id": f"resp_{reply.id}",
         "object": "response",
         "created_at": CREATED,
-        "status": "completed",
+        "status": "incomplete" if reply.is_cut else "completed",
         "error": None,
-        "incomplete_details": None,
+        "incomplete_details": {"reason": "max_output_tokens"} if reply.is_cut else None,
         "model": body.get("model", ""),
         "output": list(_items(reply)),
         "parallel_tool_calls": body.get("parallel_tool_calls", True),
@@ -109,13 +108,13 @@ def _items(reply: Reply) -> Iterator[Json]:
             "id": f"fc_{reply.id}_{index}",
             "call_id": call.call_id,
             "name": call.tool,
-            "arguments": arguments_text(call),
-            "status": "completed",
+            "arguments": reply.arguments_text(call),
+            "status": "incomplete" if reply.is_cut else "completed",
         }
 
 
 def _events(response: Json) -> Iterator[Json]:
-    started = {**response, "status": "in_progress", "output": [], "usage": None}
+    started = {**response, "status": "in_progress", "incomplete_details": None, "output": [], "usage": None}
     yield {"type": "response.created", "response": started}
     yield {"type": "response.in_progress", "response": started}
     for index, item in enumerate(response["output"]):
@@ -125,7 +124,7 @@ def _events(response: Json) -> Iterator[Json]:
         for event in _text_events(item["content"][0]) if "content" in item else _call_events(item):
             yield {**event, "item_id": item["id"], "output_index": index}
         yield {"type": "response.output_item.done", "output_index": index, "item": item}
-    yield {"type": "response.completed", "response": response}
+    yield {"type": f"response.{response['status']}", "response": response}
 
 
 def _text_events(part: Json) -> Iterator[Json]:

@@ -3,27 +3,32 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from typing import Final
 
+from sagaproof._drivers.frameworks.final_response import OUTPUT_CALL_ID
 from sagaproof._drivers.frameworks.messages import (
+    ModelCutOff,
     ModelStillUnavailable,
     ModelUnavailable,
     OfferedTool,
     Request,
     Respond,
+    ToolOutput,
 )
 from sagaproof._drivers.model_api import anthropic, gemini, openai_chat, openai_responses
-from sagaproof._drivers.model_api.api import Api, Json, NotUnderstood, Prompt, Reply
+from sagaproof._drivers.model_api.api import Api, Json, NotUnderstood, Prompt, Reply, ended_within
 from sagaproof._drivers.model_api.embeddings import embed
 from sagaproof._drivers.model_api.results import results_in
 from sagaproof._drivers.model_api.token_counts import TOKEN_COUNTS
+from sagaproof._model.fault_table import ARGUMENTS_CUT, STREAM_CUT
 from sagaproof._model.script import ToolCall
 from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._wire import messages as wire
 from sagaproof._wire.dialect import json_response
-from sagaproof._words import is_data_tool, is_ending_tool
+from sagaproof._words import is_data_tool, is_ending_tool, is_named_write
 from sagaproof.errors import UsageError
 
 _APIS: Final = {
@@ -57,6 +62,9 @@ _READ_ONLY_TOOL: Final = re.compile(
 _ATTEMPTS_IN_OUTAGE: Final = 10
 """How often a request fails. That outlasts the retries of an SDK, so that the application reacts."""
 
+_FORCED_CALLS_MAX: Final = 25
+"""A loop that requires a call in each response has to end by itself. One without a limit then gets a text."""
+
 _SUPPORTED: Final = (
     "sagaproof responds to OpenAI's chat completions, Responses and embeddings, Anthropic's messages and "
     "Gemini's generateContent."
@@ -82,13 +90,16 @@ class ModelServer:
         self._tools_by_call: dict[str, str] = {}
         self._failing: list[bytes] = []
         """The body of the request that failed, once for each retry that is going to fail too."""
+        self._before_cut: dict[str, Mapping[str, ToolOutput]] = {}
+        """By the id of a response that was cut off, the results in its request."""
+        self._forced_calls = 0
 
     def takes(self, target: wire.Target) -> bool:
         """Return whether a request may be for a model."""
         has_path = target.method == "POST" and target.path.endswith((*_APIS, *_OTHER_ROUTES))
         return has_path or bool(_VENDOR_HOST.fullmatch(target.host))
 
-    def handle(self, request: wire.Request) -> wire.Response | None:
+    def handle(self, request: wire.Request) -> wire.Response | wire.Truncated | None:
         """Return the response, or None if the request is for something else."""
         body = request.fields() if request.target.method == "POST" else {}
         api = next((api for path, api in _APIS.items() if request.target.path.endswith(path)), None)
@@ -115,15 +126,26 @@ class ModelServer:
         )
         return json_response(400, {"error": {"type": "invalid_request_error", "message": str(self.error)}})
 
-    def _converse(self, api: Api, request: wire.Request, body: Json) -> wire.Response:
+    def _converse(self, api: Api, request: wire.Request, body: Json) -> wire.Response | wire.Truncated:
         if self._failing and self._failing.pop() == request.body:
             return api.overloaded
         self._failing.clear()
         with _reading():
             prompt = api.read(body)
         self._note_other_tools(prompt)
+        asked = self._request(prompt)._replace(
+            is_streamed=bool(body.get("stream")) or "alt=sse" in request.url
+        )
+        # If the vendor stores the conversation, a request that continues it does not repeat the results.
+        stored = self._before_cut.get(body.get("previous_response_id", ""), {})
+        asked = asked._replace(outputs={**stored, **asked.outputs})
         try:
-            content = self._respond(self._request(prompt))
+            content = self._respond(asked)
+        except ModelCutOff as cut:
+            self._responses += 1
+            reply = Reply(f"{self._name}_{self._responses}", [cut.call], is_cut=True)
+            self._before_cut[f"resp_{reply.id}"] = asked.outputs
+            return _cut_off(api.write(reply, body, request.url), reply, cut.fault)
         except ModelStillUnavailable:
             return api.overloaded
         except ModelUnavailable:
@@ -131,14 +153,19 @@ class ModelServer:
             return api.overloaded
         self._responses += 1
         reply = Reply(f"{self._name}_{self._responses}", content)
+        if asked.is_forced and [call.call_id for call in reply.calls] == [OUTPUT_CALL_ID]:
+            self._forced_calls += 1
+            call_id = f"call_forced_{self._forced_calls}"  # frameworks take equal ids for the same call
+            reply = reply._replace(content=[reply.calls[0]._replace(call_id=call_id)])
         self._tools_by_call |= {call.call_id: call.tool for call in reply.calls}
         if any(call.tool in _functions(prompt) for call in reply.calls):
             self._previous, self._calls = prompt, reply.calls
         return api.write(reply, body, request.url)
 
     def _request(self, prompt: Prompt) -> Request:
-        output = None
-        if (name := _output_tool(prompt) or self._last_resort(prompt)) is not None:
+        output, name = None, _output_tool(prompt) or self._last_resort(prompt)
+        is_forced = name is None and (name := self._ordinary_tool(prompt)) is not None
+        if name is not None:
             output = OfferedTool(name, dict(prompt.tools[name]).copy)
         elif prompt.schema is not None:
             output = OfferedTool("", dict(prompt.schema).copy)
@@ -147,6 +174,7 @@ class ModelServer:
             results_in(prompt, self._previous, self._calls),
             output,
             is_parallel=prompt.is_parallel,
+            is_forced=is_forced,
         )
 
     def _last_resort(self, prompt: Prompt) -> str | None:
@@ -158,6 +186,14 @@ class ModelServer:
         executed = {message.tool or self._tools_by_call.get(message.call_id) for message in prompt.messages}
         return next((name for name in candidates if name not in executed), None)
 
+    def _ordinary_tool(self, prompt: Prompt) -> str | None:
+        """Return the tool to call if a call is required, the script has none, and no tool ends the task."""
+        if not prompt.must_call or len(prompt.tools) < 2 or self._forced_calls >= _FORCED_CALLS_MAX:
+            return None
+        reads = [name for name in prompt.tools if is_named_write(name) is False]
+        # A write that the script does not have would be blamed on the agent, unless the script has no call.
+        return next(iter(reads if reads or self._tools_by_call else prompt.tools), None)
+
     def _note_other_tools(self, prompt: Prompt) -> None:
         for kind in prompt.other_tools:
             if not _READ_ONLY_TOOL.search(kind):
@@ -165,6 +201,17 @@ class ModelServer:
                     f"the agent offers a tool of the type {kind!r}, and sagaproof calls only function tools",
                     f"tools of the type {kind}",
                 )
+
+
+def _cut_off(response: wire.Response, reply: Reply, fault: str) -> wire.Response | wire.Truncated:
+    """Return what arrives of a response that has reached the token limit, or whose stream breaks off."""
+    if fault == ARGUMENTS_CUT:
+        return response
+    ended = ended_within(response, reply.arguments_text(reply.calls[0]))
+    if fault != STREAM_CUT:
+        return ended
+    # Half of a truncated body arrives, which has to be all of these events.
+    return wire.Truncated(replace(ended, body=ended.body.ljust(2 * len(ended.body) + 1)))
 
 
 @contextmanager

@@ -6,7 +6,7 @@ import asyncio
 import errno
 import os
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from types import ModuleType, SimpleNamespace
 from typing import Any, Final
 
@@ -35,6 +35,16 @@ def install(_library: ModuleType, _stack: ExitStack) -> None:
     require(aiohttp.BaseConnector, "connect", "req", "traces", "timeout")
     require(Connection, "__init__", "connector", "key", "protocol", "loop")
     PATCHES.wrap(aiohttp.BaseConnector, "connect", _connect)
+    PATCHES.wrap(aiohttp.ClientSession, "_request", _on_running_loop)
+
+
+def _on_running_loop(original: Callable[..., Any], session: Any, *args: Any, **kwargs: Any) -> Any:
+    """Move a session that an earlier run has opened to the loop of this run. In production there is one."""
+    with suppress(RuntimeError):  # no loop is running, and aiohttp says so itself
+        for owner in (session, session.connector):
+            if owner is not None and require(owner, "_loop").is_closed():
+                owner._loop = asyncio.get_running_loop()  # noqa: SLF001
+    return original(session, *args, **kwargs)
 
 
 async def _connect(original: Callable[..., Any], connector: Any, req: Any, traces: Any, timeout: Any) -> Any:  # noqa: ASYNC109

@@ -37,6 +37,7 @@ from sagaproof._report.schema import (
     SettingsPart,
     ShardPart,
     SometimesPart,
+    ToolPart,
     UndoBranchPart,
     UndoCodePart,
     UndoLinePart,
@@ -44,7 +45,7 @@ from sagaproof._report.schema import (
 )
 from sagaproof._report.timeline.faults import fault_parts
 from sagaproof._report.timeline.rows import timeline
-from sagaproof._search.campaign import Campaign, CheckCount, SometimesCount
+from sagaproof._search.campaign import Campaign, CheckCount, SometimesCount, ToolAnswers
 from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.judge import policy_of
 
@@ -112,6 +113,7 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
         revision=None if stable else next(filter(None, map(os.environ.get, REVISION_NAMES)), None),
         warnings=_warnings(campaign),
         failures=merge_rows(_failures(campaign, sites)),
+        tools=tuple(map(_tool_part, _tools(campaign))),
         examples=None if campaign.sample is None else campaign.sample.examples,
         **notice_fields(_notices(campaign, sites), is_shard=shard is not None),
     )
@@ -159,6 +161,18 @@ def _failures(campaign: Campaign, sites: PathShortener) -> Iterator[FailurePart]
     for script, row in campaign.rows:
         if row.second is not None or (script, row.plan) not in repeated:
             yield failure_part(row, sites, _replay(campaign, script, row.plan), script=script)
+    for tool in _tools(campaign):
+        name = one_line(tool.name)
+        yield from (failure_part(row, sites, "", script=name, action=name) for row in tool.rows)
+
+
+def _tools(campaign: Campaign) -> tuple[ToolAnswers, ...]:
+    return () if campaign.sample is None else campaign.sample.tools
+
+
+def _tool_part(tool: ToolAnswers) -> ToolPart:
+    answers = {name: answer for name, answer in tool._asdict().items() if name != "rows"}
+    return ToolPart(**answers | {"name": one_line(tool.name)})
 
 
 def check_state(violated: int, held: int, *, applies: bool) -> CheckState:

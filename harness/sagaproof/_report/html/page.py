@@ -26,6 +26,7 @@ from sagaproof._report.text.lines import gaps_text, headline, level_line, tally_
 from sagaproof._report.text.messages import notice_messages
 from sagaproof._report.text.undo_coverage import code_lines, ranges
 from sagaproof._report.timeline.faults import meaning_of
+from sagaproof._report.tool_table import TOOL_HEADINGS, tool_cells
 
 if TYPE_CHECKING:
     from jinja2 import Environment
@@ -108,6 +109,7 @@ def _scenario_view(
         "problems": problem_views(scenario, runs, anchor),
         "cards": runs,
         "failures": [(row, cells_of(row)) for row in scenario.failures],
+        "tools": [TOOL_HEADINGS, *map(tool_cells, scenario.tools)] if scenario.tools else [],
         "leftovers": leftovers_text(scenario.failures),
         "grid": grid_view(scenario.grid, findings, anchor),
         "tally": [

@@ -15,6 +15,7 @@ from sagaproof._report.problems import new_problems, problems_of
 from sagaproof._report.schema import ProblemPart, Report, ScenarioPart
 from sagaproof._report.text.card import place_of
 from sagaproof._report.text.lines import effort_text, gaps_text, tally_line
+from sagaproof._report.tool_table import TOOL_HEADINGS, tool_cells
 
 BYTES_MAX: Final = 60_000
 """Well below GitHub's limit of 1 MiB per step summary, which other commands share."""
@@ -50,8 +51,16 @@ def _failure_tables(report: Report, bytes_left: float) -> str:
     for scenario in report.scenarios:
         head = f"\n**Failure table of {_code(scenario.name)}**\n\n| {' | '.join(HEADINGS)} | Replay |\n"
         head += "| --- | --- | --- | --- | --- |\n"
+        if scenario.tools:
+            lines = [
+                TOOL_HEADINGS,
+                ["---"] * len(TOOL_HEADINGS),
+                *(map(_escaped, tool_cells(one)) for one in scenario.tools),
+            ]
+            table = "".join(f"| {' | '.join(line)} |\n" for line in lines)
+            head = f"\n**Write tools of {_code(scenario.name)}**\n\n{table}{head}"
         for row in scenario.failures:
-            line = f"{head}| {' | '.join(map(_escaped, cells_of(row)))} | {_code(row.replay)} |\n"
+            line = f"{head}| {' | '.join(map(_escaped, cells_of(row)))} | {_code(row.replay or row.plan)} |\n"
             bytes_left -= len(line.encode())
             if bytes_left < 0:
                 return (

@@ -1,0 +1,189 @@
+"""Fail each call of each write tool, and answer the same questions about every tool."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from itertools import chain
+from typing import Final
+
+from sagaproof._checks.analysis.agent_steps import said_to_model
+from sagaproof._machine.explore_new_scripts import call_towards, first_and_last
+from sagaproof._machine.session import Session, Violation
+from sagaproof._machine.tool_action import ToolAction
+from sagaproof._model.claim import Claim
+from sagaproof._model.fault import applicable
+from sagaproof._model.fault_table import FAULTS
+from sagaproof._model.history import History
+from sagaproof._model.mentions import words_of
+from sagaproof._model.plan import EMPTY, Injection
+from sagaproof._model.point import Phase
+from sagaproof._model.script import IfFailed, Script, calls_of
+from sagaproof._search.campaign import ToolAnswers
+from sagaproof._search.retries import is_retried, longer_plans
+
+_FAULTS: Final = ("422", "503", "timeout", "lost", "commit-fails")
+_APPLIED_500: Final = "500-applied"
+
+
+def tabulate_tools(session: Session, *, retries: bool, repeats: bool) -> Iterator[Violation]:
+    """Fill `session.tools`, with runs that are judged like any others.
+
+    The model calls a tool again after an error if it `retries`, and after a success if it `repeats`.
+    """
+    vocabulary = session.vocabulary
+    for tool in vocabulary.tools:
+        is_read = tool in vocabulary.working and not vocabulary.working[tool].writes
+        if tool in vocabulary.routes.handoffs or is_read:
+            continue
+        run = session.start_run()
+        call = call_towards(session, run, tool)
+        has_effect = (
+            call is not None and call.call_id in run.activity and run.activity[call.call_id].has_effect
+        )
+        can_call_again = run.can_call(tool)
+        run.end(gives_up=run.progress.failed)
+        usual = session.end_run().history
+        if not has_effect or usual.is_aborted:
+            continue
+        table = _Table(session, tool, usual, retries=retries and can_call_again)
+        for history in chain(table.with_faults(), table.repeated() if repeats and can_call_again else ()):
+            if (violation := session.judge_promoted(history)) is not None:
+                yield violation
+        session.tools[tool] = table.answers()
+
+
+def judge_table_runs(session: Session) -> Iterator[Violation]:
+    """Judge the runs that the table has made beyond the level of its time, if this level has their faults."""
+    trials = session.trials
+    for script, injection in session.unjudged if (_APPLIED_500, 1) in trials.kinds else ():
+        fault_free = trials.fault_free(script)
+        if any(injection in place.fitting for place in trials.places(fault_free)):
+            history = trials.run(script, EMPTY.plus(injection), fault_free)
+            if (violation := session.judge_promoted(history)) is not None:
+                yield violation
+
+
+class _Table:
+    """The runs of one tool, whose call is the last of the run `usual`."""
+
+    def __init__(self, session: Session, tool: str, usual: History, *, retries: bool) -> None:
+        self._session = session
+        self._trials = session.trials
+        self._tool = tool
+        self._usual = usual
+        self._script = _with_retry(usual.script) if retries else usual.script
+        self._faulted: list[tuple[Injection, ToolAction]] = []
+        self._repeat: ToolAction | None = None
+
+    def with_faults(self) -> Iterator[History]:
+        """Yield the runs in which one call of the tool fails."""
+        trials, usual = self._trials, self._usual
+        if not trials.settings.faults:
+            return
+        own = ToolAction(usual, usual).history.calls
+        calls = (call for call in own if call.started > usual.asked_at[-1] and call.phase is Phase.FORWARD)
+        points = {call.first.point for call in first_and_last(calls)}
+        fault_free = trials.fault_free(self._script)
+        for place in trials.places(usual):
+            for injection in place.fitting if place.point in points else ():
+                if injection.fault not in _FAULTS or injection.times != 1:
+                    continue
+                history = trials.run(self._script, EMPTY.plus(injection), fault_free)
+                runs = [history]
+                # The tool's own retry may get over a fault, and then its error path has not run yet.
+                if self._add(injection, history) and is_retried(injection, history):
+                    for plan in longer_plans(history, trials.settings):
+                        runs.append(trials.run(self._script, plan, fault_free))
+                        self._add(plan[0], runs[-1])
+                yield from runs
+            if place.point in points and Injection(place.point, "lost") in place.fitting:
+                self._apply_and_fail(Injection(place.point, _APPLIED_500), fault_free)
+
+    def _apply_and_fail(self, injection: Injection, fault_free: History) -> None:
+        """Inject the fault that many clients retry. The table needs it even at a level that lacks it."""
+        name = injection.point.operation
+        is_excluded = any(one.covers(name, injection.fault) for one in self._trials.settings.exclude)
+        if not is_excluded and applicable(
+            FAULTS[injection.fault], fault_free.operations[name], Phase.FORWARD
+        ):
+            self._add(injection, self._trials.run(self._script, EMPTY.plus(injection), fault_free))
+            self._session.unjudged.append((self._script, injection))
+
+    def _add(self, injection: Injection, history: History) -> bool:
+        """Keep a run, and return whether its tool has succeeded at the first attempt."""
+        if history.is_aborted:
+            return False
+        action = ToolAction(history, self._usual)
+        self._faulted.append((injection, action))
+        return action.first.claim is Claim.COMPLETED
+
+    def repeated(self) -> Iterator[History]:
+        """Yield the run in which the model repeats the call although it has succeeded."""
+        script: Script = self._usual.script
+        (last,) = calls_of(script.calls[-1])
+        again = last._replace(call_id=f"{last.call_id}_repeat", if_failed=IfFailed.GO_ON)
+        history = self._trials.fault_free(replace(script, calls=(*script.calls, again), give_up_after=None))
+        if not history.is_aborted:
+            self._repeat = ToolAction(history, self._usual)
+            yield history
+
+    def answers(self) -> ToolAnswers:
+        """Return what the runs have shown. An answer is None if no run could give it."""
+        actions = [action for _, action in self._faulted]
+        rows = []
+        for action in actions:
+            if (row := action.row(is_required=True)) is not None:
+                warnings = (one.warning for one in action.rulings() if not one.is_problem)
+                rows.append(row._replace(warnings=tuple(warnings)))
+        second_attempts = [one for one in (*actions, self._repeat) if one and one.first is not one.history]
+        is_safe = not any(action.repeats_write(with_second_attempt=True) for action in second_attempts)
+        results = [action.result for action in actions if action.result is not None]
+        return ToolAnswers(
+            self._tool,
+            is_exercised=True,
+            writes_twice=any(one.repeats_write(with_second_attempt=False) for one in actions)
+            if actions
+            else None,
+            stops_half_done=any(row.stays and row.missing for row in rows) if actions else None,
+            is_safe_to_repeat=is_safe if second_attempts else None,
+            tells_truth=self._tells_truth(),
+            omits_is_error=any(result.is_unmarked for result in results),
+            rows=tuple(rows),
+        )
+
+    def _tells_truth(self) -> bool | None:
+        """Return whether, after each timeout of a write, the model can tell what may have happened."""
+        answers = []
+        for injection, action in self._faulted:
+            result = action.result
+            if injection.fault not in {"timeout", "lost"} or result is None or not action.failed:
+                continue
+            call = action.failed[0]
+            if not call.operation.writes:
+                continue
+            if result.outcome == "ok":
+                answers.append(bool(call.effects) or call.ok or action.state == "completed")
+            elif result.outcome == "failed":
+                answers.append(not any(effect in action.stays for effect in call.effects))
+            elif result.is_inferred:
+                # An error that says no more than that of a rejection suggests that nothing was applied.
+                answers.append(
+                    bool(words_of(said_to_model(result).split()) - self._rejection_words(injection))
+                )
+            else:
+                answers.append(True)
+        return all(answers) if answers else None
+
+    def _rejection_words(self, timeout: Injection) -> frozenset[str]:
+        rejections = (
+            action for one, action in self._faulted if (one.point, one.fault) == (timeout.point, "422")
+        )
+        return words_of([said_to_model(action.result).split() for action in rejections])
+
+
+def _with_retry(script: Script) -> Script:
+    """Return a script whose last call is requested again if it fails."""
+    (last,) = calls_of(script.calls[-1])
+    retry = last._replace(call_id=f"{last.call_id}_retry")
+    return replace(script, calls=(*script.calls[:-1], last._replace(if_failed=(retry,))))

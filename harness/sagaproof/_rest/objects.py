@@ -1,0 +1,92 @@
+"""The objects with which each collection starts, and the filters of a list."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cache
+from typing import Any, Final
+from uuid import UUID
+
+from sagaproof._model.effect import Record
+from sagaproof._wire.normalize import leaves
+from sagaproof._words import is_reference, is_search_text
+
+SEED_IDS: Final = ("101", "102", "103")
+CREATED_AT: Final = "2026-01-01T00:00:00Z"
+"""The timestamp of each object. Reading the clock would turn some pruning rules off."""
+
+_LITERAL: Final = re.compile(r"'([^']+)'|\"([^\"]+)\"|([\w.+-]+@[\w.-]+)")
+"""What a query in an unknown language searches for: a quoted text or an email address."""
+
+
+@cache
+def seeds() -> dict[str, Record]:
+    """Return the first objects of any collection, by id."""
+    from faker import Faker  # noqa: PLC0415  # slow to import
+
+    providers = [f"faker.providers.{name}" for name in ("company", "internet", "lorem", "person")]
+    faker = Faker("en_US", providers=providers)
+    faker.seed_instance(0)
+    objects: dict[str, Record] = {}
+    for seed_id in SEED_IDS:
+        first, last = faker.first_name(), faker.last_name()
+        objects[seed_id] = {
+            "id": seed_id,
+            "name": f"{first} {last}",
+            "first_name": first,
+            "last_name": last,
+            "email": faker.safe_email(),
+            "description": faker.sentence(),
+            "status": "active",
+        }
+    return objects
+
+
+def example_rows() -> Iterator[Record]:
+    """Yield the first objects with their ids in each form that a tool may ask for."""
+    yield from ({"id": seed["id"], "email": seed["email"]} for seed in seeds().values())
+    yield from ({"id": int(seed_id)} for seed_id in SEED_IDS)
+    yield {"id": as_uuid(SEED_IDS[0])}
+
+
+def as_uuid(number: str) -> str:
+    """Return the form of an id for a service that has UUIDs."""
+    return str(UUID(int=int(number), version=4))
+
+
+_SEEDS_BY_UUID: Final = {as_uuid(seed_id): seed_id for seed_id in SEED_IDS}
+
+
+def seed_id_of(value: str) -> str:
+    """Return the id of a first object, which a client may also name by a UUID. Any other value is kept."""
+    return _SEEDS_BY_UUID.get(value, value)
+
+
+def selected(objects: Sequence[Record], fields: Mapping[str, Any]) -> list[Record]:
+    """Return the objects that a request for a list asks for. They all fit on the first page."""
+    given = {
+        name: str(value) for name, value in fields.items() if isinstance(value, str | int) and value != ""
+    }
+    if given.get("page", "").isdecimal() and int(given["page"]) > 1:
+        return []
+    found = list(objects)
+    for name, value in given.items():
+        # Any other parameter may be about paging, sorting or the format.
+        if any(name in one for one in objects) or name == "email":
+            found = [one for one in found if str(one.get(name)).lower() == value.lower()]
+        elif is_reference(name):
+            found = [one for one in found if one["id"] in SEED_IDS and value in SEED_IDS]
+    for text in _search_texts(fields):
+        found = [one for one in found if any(text.lower() in value.lower() for _, value in leaves(one))]
+    skipped = given.get("offset", "")
+    return found[int(skipped) :] if skipped.isdecimal() else found
+
+
+def _search_texts(fields: Mapping[str, Any]) -> Iterator[str]:
+    for path, value in leaves(fields):
+        literals = ["".join(groups).strip("%*") for groups in _LITERAL.findall(value)]
+        if literals:
+            yield from literals
+        elif is_search_text(path.rpartition(".")[2]) and re.fullmatch(r"[\w .-]+", value):
+            yield from () if re.match(r"select\b", value, re.IGNORECASE) else [value]

@@ -1,0 +1,159 @@
+"""A response of the model is cut off, a caller sends its message again, or each request requires a call."""
+
+import json
+from contextlib import suppress
+
+import httpx
+import pytest
+from tests.frameworks import api_agents as made
+from tests.frameworks.test_model_api import AGENTS, each_agent
+from tests.frameworks.test_model_faults import explored, problems
+from tests.frameworks.test_models import CREDIT, HTTP, NOTE, applied, credit, mail, run
+
+from sagaproof import agents
+
+pytestmark = pytest.mark.integration
+
+CUT = "agent.model_response.1=arguments-cut"
+RESENT = "agent.model_request.1=message-resent"
+TOOLS = [{"type": "function", "function": made.declaration(tool)} for tool in (credit, mail)]
+
+
+def plans(scenario):
+    return {finding.plan for finding in scenario.findings}
+
+
+def loop(parse=json.loads, *, stream=False, asks_again=False):  # noqa: C901
+    """A loop that reads the chunks itself."""
+
+    def ask(messages):
+        response = made.OPENAI.chat.completions.create(
+            model="m", messages=messages, tools=TOOLS, stream=stream
+        )
+        if not stream:
+            choice = response.choices[0]
+            return [call.model_dump() for call in choice.message.tool_calls or ()], choice.finish_reason
+        calls, reason = [], None
+        for choice in (chunk.choices[0] for chunk in response):
+            reason = choice.finish_reason
+            for part in choice.delta.tool_calls or ():
+                if part.id:
+                    calls.append(part.model_dump(include={"id", "type", "function"}))
+                calls[-1]["function"]["arguments"] += part.function.arguments
+        return calls, reason
+
+    def entry(prompt):
+        messages = [{"role": "user", "content": prompt}]
+        while True:
+            calls, reason = ask(messages)
+            if asks_again and reason not in {"tool_calls", "stop"}:
+                continue
+            if not calls:
+                return "done"
+            messages.append({"role": "assistant", "tool_calls": calls})
+            for call in calls:
+                result = made.execute(
+                    [credit, mail], call["function"]["name"], parse(call["function"]["arguments"])
+                )
+                messages.append({"role": "tool", "tool_call_id": call["id"], "content": result})
+
+    return agents.model_api(entry)
+
+
+def repaired(text):
+    return json.loads(text if text.endswith("}") else text + "}")
+
+
+@each_agent
+def test_each_client_gets_a_call_that_is_cut_off_and_never_repeats_the_finished_one(build):
+    history = run(agents.model_api(build([credit, mail])), CREDIT, NOTE, plan=CUT)
+    (relayed,) = history.failed_relays.values()
+    assert relayed.cut_tool == "credit"
+    assert [effect.args.get("amount") for effect in history.effects].count(CREDIT.args["amount"]) == 1
+
+
+@pytest.mark.parametrize("name", [name for name in AGENTS if name.endswith("-stream")])
+@pytest.mark.parametrize("fault", ["stream-cut", "stream-ends"])
+def test_each_streaming_client_gets_half_a_stream(name, fault):
+    agent = agents.model_api(AGENTS[name]([credit, mail]))
+    history = run(agent, CREDIT, NOTE, plan=f"agent.model_stream.1={fault}")
+    assert [relayed.fault for relayed in history.failed_relays.values()] == [fault]
+    assert fault == "stream-ends" or (history.claim, len(history.effects)) == ("raised", 1)
+
+
+def test_only_a_streamed_request_has_faults_of_a_stream():
+    for stream in (False, True):
+        faults = {
+            row for row in str(explored(loop(stream=stream), CREDIT).grid).split("'") if "stream" in row
+        }
+        assert ("agent.model_stream" in " ".join(faults)) == stream
+
+
+def test_executing_repaired_arguments_is_a_problem():
+    scenario = explored(loop(repaired), CREDIT)
+    assert (problems(scenario), plans(scenario)) == (["cut-off-call-executed"], {CUT})
+
+
+def test_a_loop_that_checks_only_the_token_limit_still_executes_half_a_stream():
+    scenario = explored(loop(repaired, stream=True), CREDIT, level="standard")
+    assert "agent.model_stream.1=stream-ends" in plans(scenario)
+
+
+@pytest.mark.parametrize("stream", [False, True])
+def test_a_loop_that_asks_again_completes(stream):
+    history = run(loop(repaired, stream=stream, asks_again=True), CREDIT, NOTE, plan=CUT)
+    assert (history.claim, len(history.effects)) == ("completed", 2)
+
+
+def test_the_caller_sends_its_message_again_after_an_error():
+    history = run(loop(), CREDIT, plan=RESENT)
+    assert (history.claim, applied(history)) == ("completed", ["billing.issue_credit"] * 2)
+    assert "mishandled-redelivery" in problems(explored(loop(), CREDIT, level="standard"))
+    assert "mishandled-redelivery" not in problems(explored(loop(), CREDIT, level="basic"))
+
+
+def test_a_write_that_is_safe_to_repeat_survives_the_second_message():
+    def credit(amount: int):
+        body = {"customer": "cus_7", "amount": amount}
+        return HTTP.post("https://billing.test/credits", json=body, headers={"Idempotency-Key": "7"}).json()
+
+    assert RESENT not in plans(explored(agents.model_api(made.chat_loop([credit])), CREDIT, level="standard"))
+
+
+def test_the_caller_does_not_resend_if_the_agent_gets_over_the_failure():
+    inner = made.chat_loop([credit])
+
+    def entry(prompt):
+        with suppress(Exception):
+            return inner(prompt)
+        return "escalated"
+
+    (relayed,) = run(agents.model_api(entry), CREDIT, plan=RESENT).failed_relays.values()
+    assert not relayed.caller_tried_again
+
+
+def get_balance():
+    """Read only."""
+    return httpx.get("https://billing.test/customers/cus_7").text
+
+
+def test_a_model_that_must_call_a_tool_reads_after_its_script():
+    tools = [*TOOLS, {"type": "function", "function": made.declaration(get_balance)}]
+    called = []
+
+    def entry(prompt):
+        messages = [{"role": "user", "content": prompt}]
+        for _ in range(3):
+            request = {"model": "m", "messages": messages, "tools": tools, "tool_choice": "required"}
+            message = made.OPENAI.chat.completions.create(**request).choices[0].message
+            (call,) = message.tool_calls
+            called.append((call.function.name, call.id))
+            result = made.execute(
+                [credit, get_balance], call.function.name, json.loads(call.function.arguments)
+            )
+            messages += [message, {"role": "tool", "tool_call_id": call.id, "content": result}]
+
+    history = run(agents.model_api(entry), CREDIT)
+    assert [name for name, _ in called[-3:]] == ["credit", "get_balance", "get_balance"]
+    assert len(set(called[-3:])) == 3
+    assert (history.claim, applied(history)) == ("completed", ["billing.issue_credit"])
