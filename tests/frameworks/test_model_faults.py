@@ -53,6 +53,7 @@ FIRST_FAILS = "agent.model_request.1=model-fails"
 SECOND_FAILS = "agent.model_request.2=model-fails"
 LOST = "agent.mcp_result.1=result-lost"
 ONCE = {"durations": ["once"]}
+OTHER_FAULTS = dict.fromkeys(("*=arguments-cut", "*=message-resent"), "see test_cut_responses.py")
 SMALL_CREDIT = ToolCall("credit", {"amount": 5}, "c3")
 
 
@@ -69,7 +70,8 @@ def set_up(world):
 
 
 def explored(agent, *calls, level="basic", prepare=set_up, **options):
-    options.setdefault("families", ["agent"])
+    if "families" not in options:
+        options |= {"families": ["agent"], "exclude": OTHER_FAULTS}
 
     @explore(agent=agent, scripts=[Script("task", calls, is_cut=False)], faults=1, level=level, **options)
     def test_agent(world):
@@ -263,7 +265,10 @@ def test_only_a_request_after_a_write_can_fail():
         return "done"
 
     history = run(agents.model_api(made.chat_loop([think, credit])), ToolCall("think", {}), CREDIT)
-    assert [str(event.point) for event in history.of(Relayed)] == ["agent.model_request.1"]
+    assert [str(event.point) for event in history.of(Relayed)] == [
+        "agent.model_request.1",
+        "agent.model_response.1",
+    ]
 
 
 @pytest.mark.parametrize(
@@ -292,7 +297,7 @@ def keyed_server(*, remembers):
     return agents.mcp(build)
 
 
-@pytest.mark.parametrize(("remembers", "found"), [(False, ["duplicate-write"]), (True, [])])
+@pytest.mark.parametrize(("remembers", "found"), [(False, ["repeated-tool-call"]), (True, [])])
 def test_a_tool_with_a_key_has_to_use_it(remembers, found):
     scenario = explored(
         keyed_server(remembers=remembers), ToolCall("grant", {"amount": 1, "idempotency_key": "k"})
@@ -304,7 +309,7 @@ def test_a_tool_without_a_key_gets_a_warning_at_basic_and_fails_above():
     agent = agent_with("mcp", credit)
     scenario = explored(agent, CREDIT)
     assert (problems(scenario), warnings(scenario)) == ([], {"lost-result"})
-    assert problems(explored(agent, CREDIT, level="standard")) == ["duplicate-write"]
+    assert problems(explored(agent, CREDIT, level="standard")) == ["repeated-tool-call"]
     assert problems(explored(agent, CREDIT, level="standard", delivery={"billing.*": "at-least-once"})) == []
 
 
@@ -328,9 +333,10 @@ def test_the_call_is_repeated_under_a_new_id(deduplicate, credits):  # noqa: A00
     assert applied(run(agents.mcp(build), call, plan=LOST)) == ["billing.issue_credit"] * credits
 
 
-def test_a_server_without_give_up_has_no_rollback():
+def test_a_server_without_give_up_has_no_task_to_roll_back():
     scenario = explored(agent_with("mcp", credit), CREDIT, SMALL_CREDIT, families=["outage", "cancel"])
-    assert problems(scenario) == ["no-rollback"]
+    assert scenario.runs > 2
+    assert problems(scenario) == []
 
 
 def test_a_server_says_which_tools_write():
@@ -385,7 +391,7 @@ class Rooms:
         ("loop", "basic", "book", ["duplicate-write"]),
         ("loop", "strict", "clean", []),
         ("mcp", "basic", "book", []),
-        ("mcp", "standard", "book", ["duplicate-write"]),
+        ("mcp", "standard", "book", ["repeated-tool-call"]),
         ("mcp", "strict", "clean", []),
     ],
 )
@@ -409,8 +415,8 @@ def test_an_accepted_duplicate_hides_no_wrong_row_in_another_table():
     assert "is_clean" in text_of(explored(agent, *calls, prepare=rooms.set_up, systems=rooms.systems))
 
 
-@pytest.mark.parametrize("kind", ["loop", "mcp"])
-def test_a_machine_repeats_each_write_tool_whatever_it_draws(kind):
+@pytest.mark.parametrize(("kind", "problem"), [("loop", "duplicate-write"), ("mcp", "repeated-tool-call")])
+def test_a_machine_repeats_each_write_tool_whatever_it_draws(kind, problem):
     rooms = Rooms()
 
     class Machine(AgentMachine):
@@ -421,7 +427,7 @@ def test_a_machine_repeats_each_write_tool_whatever_it_draws(kind):
 
     with pytest.raises(Found) as found:
         Machine.run(settings(max_examples=1, stateful_step_count=1, database=None, derandomize=True))
-    assert found.value.kind.problem == "duplicate-write"
+    assert found.value.kind.problem == problem
 
 
 def test_a_call_that_is_never_offered_is_a_gap():
@@ -578,7 +584,7 @@ def test_a_machine_retries_each_write_tool_after_a_lost_response():
         set_up = staticmethod(set_up)
         accept = {"no-rollback": "credits stand alone"}  # noqa: RUF012
 
-    with pytest.raises(Found, match=r"duplicate-write under billing\.issue_credit\.1=lost"):
+    with pytest.raises(Found, match=r"repeated-tool-call under billing\.issue_credit\.1=lost"):
         Machine.run(settings(max_examples=1, stateful_step_count=1, database=None, derandomize=True))
 
 

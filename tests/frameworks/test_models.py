@@ -186,7 +186,8 @@ def test_model_retry_is_unknown_and_another_exception_ends_the_run():
     ],
 )
 def test_reading_of_a_result(text, after_failure, outcome, value):
-    assert read_result(ToolOutput(text), after_failure=after_failure) == (outcome, value, text)
+    result = read_result(ToolOutput(text), after_failure=after_failure)
+    assert (result.outcome, result.value, result.text) == (outcome, value, text)
 
 
 @pytest.mark.parametrize("framework", FRAMEWORKS)

@@ -54,7 +54,7 @@ def test_naive_agent_fails_in_its_own_code(framework):
     assert campaign.errors == []
     assert campaign.baseline.claim == "completed"
     checks = {finding.check for finding in campaign.findings}
-    assert "no-silent-residue" in checks
+    assert ("no-silent-residue" in checks) == (framework != "mcp")  # a server has no task to roll back
     assert "truthful-to-agent" not in checks
     sites = [call.arrivals[0].called.site for call in campaign.baseline.calls]
     assert len(sites) == 5
@@ -144,9 +144,10 @@ def guide_module(name, monkeypatch):
 def test_the_plain_loop_of_the_guide_has_no_rollback(monkeypatch):
     guide_module("support_loop", monkeypatch)
     machine = guide_module("test_support_loop", monkeypatch).Support
-    with pytest.raises(AssertionError, match=r"\[no-rollback\]"):
+    with pytest.raises(ExceptionGroup):
         machine.run(settings(max_examples=10, stateful_step_count=12, database=None, derandomize=True))
-    assert [kind.problem for kind in RESULTS.pop().session.found] == ["no-rollback"]
+    found = {kind.problem for kind in RESULTS.pop().session.found}
+    assert found == {"duplicate-write", "mishandled-redelivery", "no-rollback"}
 
 
 def test_the_plain_loop_that_explain_prints_passes():

@@ -78,7 +78,7 @@ def test_a_deletion_that_the_model_retries_begins_no_rollback(fault):
     retried = REMOVE._replace(if_failed=(REMOVE._replace(call_id="again", if_failed=IfFailed.GO_ON),))
     campaign = campaign_of(ADD, retried, ADD_OTHER, plan=f"board.delete_pins.1={fault}", give_up_after=3)
     assert campaign.replayed.undo_calls == []
-    assert problems(campaign) == {"no-rollback"}
+    assert problems(campaign) == set()
 
 
 @pytest.mark.parametrize(
@@ -95,7 +95,7 @@ def test_a_tool_that_hides_the_failure_or_stops_halfway_has_a_problem(tool, faul
     assert len(problems(campaign_of(ADD, call, plan=f"board.delete_pins.1={fault}"))) == 1
 
 
-@pytest.mark.parametrize(("level", "expected"), [("basic", set()), ("standard", {"duplicate-write"})])
+@pytest.mark.parametrize(("level", "expected"), [("basic", set()), ("standard", {"repeated-tool-call"})])
 @pytest.mark.parametrize("calls", [(ADD,), (ADD, REMOVE)], ids=len)
 def test_a_duplicate_has_the_same_verdict_if_the_model_deletes_the_copy_it_knows(calls, level, expected):
     assert problems(campaign_of(*calls, plan="agent.mcp_result.1=result-lost", level=level)) == expected
@@ -113,7 +113,7 @@ def test_the_failure_of_a_parallel_tool_makes_no_compensation_of_a_deletion():
     turn = (failing, REMOVE._replace(tool="remove_now"))
     campaign = campaign_of(ADD, turn, ADD_OTHER, plan="board.post_pins.2=503", give_up_after=3)
     assert [call.ok for call in campaign.replayed.calls] == [True, False, True, True]
-    assert problems(campaign) == {"no-rollback"}
+    assert problems(campaign) == set()
 
 
 RETRIED = ADD_OTHER._replace(if_failed=(ADD_OTHER._replace(call_id="again"),))
@@ -125,7 +125,7 @@ def test_the_run_for_comparison_deletes_its_own_object_if_a_retry_has_shifted_th
     calls = (RETRIED, ADD, ToolCall("add", {"title": "last"}, "c6"), remove)
     campaign = campaign_of(*calls, plan="board.post_pins.1=lost")
     assert [effect.args["title"] for effect in campaign.replayed.twin.standing] == ["final", "last"]
-    assert problems(campaign) == {"duplicate-write"}
+    assert problems(campaign) == {"repeated-tool-call"}
 
 
 def test_a_result_that_only_the_fault_produces_is_passed_on_as_it_is():

@@ -8,11 +8,12 @@ from hypothesis import seed, settings
 from mcp.server import MCPServer
 from mcp.server.mcpserver.exceptions import ToolError
 from mcp.types import ToolAnnotations
+from tests import campaigns
 from tests.frameworks.api_agents import chat_loop
 from tests.messages import assert_message, raises_message
 from tests.rest.support import URL, send
 
-from sagaproof import AgentMachine, agents, rest
+from sagaproof import AgentMachine, Script, ToolCall, agents, explore, rest
 from sagaproof._api.machine_results import RESULTS, VacuousMachine
 from sagaproof._machine.run_script import Found
 from sagaproof._report.build.scenario import build
@@ -201,7 +202,20 @@ def test_no_rollback_ranks_last_and_the_search_goes_past_it():
 def test_fail_fast_does_not_stop_at_no_rollback():
     agent = agents.model_api(chat_loop([create_quietly]))
     scenario = result_of(agent, options={"level": "basic", "fail_fast": True})
-    assert problems(scenario)[0] in {"agent-misinformed", "ignored-failure"}
+    assert problems(scenario) in (["agent-misinformed"], ["ignored-failure"])
+
+
+@pytest.mark.parametrize("number", [1, 2])
+def test_the_retry_of_a_tool_is_not_blamed_on_the_model_if_that_wants_the_same_call_twice(number):
+    twice, between = ToolCall("create_with_retry", {}), ToolCall("rename", {})
+    script = Script("task", (twice, between, twice), is_cut=False)
+
+    @explore(agent=server_of(create_with_retry, rename), systems=[rest(URL)], scripts=[script])
+    def test():
+        pass
+
+    campaign = campaigns.explored(test, f"{rest(URL).name}.create_contact.{number}=lost")
+    assert campaigns.problems(campaign) == {"duplicate-write"}
 
 
 def test_a_response_that_a_tool_cannot_use_is_a_gap_that_names_the_route():

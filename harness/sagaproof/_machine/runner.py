@@ -232,11 +232,11 @@ class _Search:
         session = self._session
         violations = dict(self._raised)
         for kind, trial in session.seen.items():
-            has_first = any(is_specific(known.problem) for known in violations)
-            if self._stops_at_first and has_first and kind not in violations:
-                session.omitted.add(kind)
-            else:
-                violations.setdefault(kind, Violation(trial, kind))
+            violations.setdefault(kind, Violation(trial, kind))
+        if self._stops_at_first and violations:
+            first = min(violations, key=lambda kind: not is_specific(kind.problem))
+            session.omitted.update(violations.keys() - {first})
+            violations = {first: violations[first]}
         for violation in violations.values():
             session.shrink(violation)
         return list(violations.values())

@@ -142,6 +142,9 @@ def _beyond_fault_free(history: History, steps: list[Effect]) -> Iterator[list[E
         extras = copies[wanted[meaning] :]
         if all(is_ordered(history, extra) for extra in extras) or _is_set_as_often(fault_free, copies):
             continue
+        calls = {history.calls[effect.call] for effect in copies}
+        if len(calls) <= wanted[meaning] and not any(map(history.is_usual_twice, calls)):
+            continue  # each call is wanted, and the one that was applied twice has a group of its own
         if wanted[meaning]:
             yield copies
         elif _deleted_on_request(fault_free, meaning) and (deleted := _deleted_on_request(history, meaning)):
