@@ -1,6 +1,7 @@
 """A machine answers the same questions about each write tool, and reports what is specific to the code."""
 
 from contextlib import suppress
+from itertools import count
 
 import httpx
 import pytest
@@ -52,6 +53,12 @@ def create_quietly() -> str:
     with suppress(httpx.HTTPError):
         create()
     return "saved"
+
+
+def chase_with_retry() -> str:
+    with suppress(httpx.TransportError):
+        return send("POST", "/invoices/101/dunning")["id"]
+    return send("POST", "/invoices/101/dunning")["id"]
 
 
 def create_and_tag() -> str:
@@ -125,6 +132,7 @@ def problems(scenario):
         (create_quietly, "yes no no no no", ["agent-misinformed"]),
         (create_and_tag, "yes no yes no no", ["missing-compensation", "repeated-tool-call"]),
         (create_and_name_it, "yes no yes yes no", []),
+        (chase_with_retry, "yes - no - no", []),
     ],
 )
 def test_answers_and_problems_of_a_tool(tool, answers, expected):
@@ -199,6 +207,21 @@ def test_no_rollback_ranks_last_and_the_search_goes_past_it():
     assert (scenario.level, problems(scenario)) == ("standard", ["duplicate-write", "no-rollback"])
 
 
+@pytest.mark.parametrize(("level", "more"), [("basic", []), ("strict", ["duplicate-write"])])
+def test_a_repetition_by_the_model_does_not_hide_the_retry_that_the_table_shows(level, more):
+    def create_again_after_500() -> str:
+        try:
+            return create()
+        except httpx.HTTPStatusError as error:
+            if error.response.status_code != 500:
+                raise
+        return create()
+
+    scenario = result_of(server_of(create_again_after_500), level)
+    assert scenario.tools[0].writes_twice
+    assert (scenario.level, problems(scenario)) == ("basic", [*more, "repeated-tool-call"])
+
+
 def test_fail_fast_does_not_stop_at_no_rollback():
     agent = agents.model_api(chat_loop([create_quietly]))
     scenario = result_of(agent, options={"level": "basic", "fail_fast": True})
@@ -223,6 +246,19 @@ def test_a_response_that_a_tool_cannot_use_is_a_gap_that_names_the_route():
     assert (problems(scenario), scenario.unchecked) == ([], ("the tool create_and_read_more",))
     assert any("POST /leads" in note for note in scenario.notes)
     assert [tool.is_exercised for tool in scenario.tools] == [False, True]
+
+
+def test_a_cache_that_outlives_a_run_is_a_gap_and_keeps_the_problems():
+    calls = count()
+
+    def create_after_lookup() -> str:
+        if next(calls) % 3 == 0:  # as if an entry had expired
+            send("GET", "/settings/region")
+        return create()
+
+    scenario = result_of(server_of(create_after_lookup))
+    assert "repeated-tool-call" in problems(scenario)
+    assert "skipped reads" in scenario.unchecked
 
 
 def test_arguments_are_learned_from_errors_and_tried_one_by_one():

@@ -76,6 +76,10 @@ def test_a_request_is_named_after_what_it_does(world, request_line, operation):
         ("/invoices/101/cancel", {"reason": "a"}, 1),
         ("/invoices/101/finalize", {}, 1),
         ("/invoices/101/void", {}, 1),
+        ("/invoices/101/status/void", {}, 1),
+        ("/invoices/101/status/sent", {}, 1),
+        ("/invoices/101/reminder/send", {}, 2),
+        ("/invoices/101/payment/create", {}, 2),
     ],
 )
 def test_a_repeated_action_counts_if_it_sends_pays_or_creates(world, path, body, count):

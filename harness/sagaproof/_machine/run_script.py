@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Container, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
+from copy import copy
 from dataclasses import dataclass
 from functools import cache, cached_property
 from itertools import groupby
@@ -30,7 +31,7 @@ from sagaproof._search.retries import can_prolong, longer_plans
 from sagaproof._search.sampling import JudgedRun, Sampler
 from sagaproof._search.settings import DURATIONS, Settings
 from sagaproof._search.subject import Subject
-from sagaproof.errors import InternalError
+from sagaproof.errors import InternalError, NotInjected
 
 _PLAIN_FAILURES: Final = ("422", "503", "timeout", "lost", "commit-fails", "cancel")
 
@@ -113,8 +114,27 @@ class Trials:
         return history
 
     def run(self, script: Script, plan: Plan, fault_free: History | None) -> History:
-        """Run a script under a plan. Raises `NotInjected` if a fault's point is never reached."""
-        return self.runner.run(script, plan, fault_free)
+        """Run a script under a plan. Raises `NotInjected` if the point of a fault is never reached.
+
+        A read may be missing because an earlier run has filled a cache. That is a gap, and aborts the run.
+        """
+        try:
+            return self.runner.run(script, plan, fault_free)
+        except NotInjected:
+            state = self.runner.world.state
+            reached = {event.point for event in state.log if isinstance(event, AtPoint)}
+            missed = [state.operations.get(one.point.operation) for one in plan if one.point not in reached]
+            reads = [one.full for one in missed if one is not None and one.cls is EffectClass.READ]
+            if fault_free is None or not reads or len(reads) < len(missed):
+                raise
+        self.runner.note(
+            f"some faults at {reads[0]} were not injected, because a later run skipped that read. If a cache "
+            "outlives a run, clear it in set_up",
+            "skipped reads",
+        )
+        aborted = copy(fault_free)
+        aborted.is_aborted = True
+        return aborted
 
     def judged(self, history: History) -> Trial:
         """Apply the checks to a run and diagnose its violations. Raises `InternalError` if a check raises."""
@@ -149,7 +169,7 @@ class Trials:
     def of(self, script: Script, plan: Plan) -> Trial:
         """Run and judge a script under a plan."""
         fault_free = self.fault_free(script)
-        return self.judged(self.run(script, plan, fault_free) if plan else fault_free)
+        return self.judged(self.runner.run(script, plan, fault_free) if plan else fault_free)
 
     def conclude(self, found: Mapping[Kind, Trial], omitted: Container[str] = ()) -> None:
         """Finish the campaign, with a shrunk trial as the example of each problem but the `omitted` ones."""

@@ -11,6 +11,7 @@ from typing import Final
 
 from sagaproof._checks.analysis.agent_steps import can_roll_back, said_to_model
 from sagaproof._checks.analysis.tool_hints import lasting_changes
+from sagaproof._checks.fate.duplicates import reached_service
 from sagaproof._checks.fate.record import State
 from sagaproof._checks.rules.catalogue import Ruling, rulings_of
 from sagaproof._checks.rules.scope import COMPARED_FAULTS
@@ -23,7 +24,7 @@ from sagaproof._model.fault import FORWARDED
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import words_of
-from sagaproof._model.operation import EffectClass
+from sagaproof._model.operation import MAY_READ, EffectClass
 from sagaproof._search.consequences import Consequences
 from sagaproof._words import nouns
 
@@ -60,11 +61,16 @@ class ToolAction(Consequences):
         later = self.first.events[self._began :]
         return next((event for event in later if isinstance(event, ToolReturned)), None)
 
-    def repeats_write(self, *, with_second_attempt: bool) -> bool:
-        """Whether more writes of a kind are in place than after one call without a fault."""
+    def repeats_write(self, *, with_second_attempt: bool) -> bool | None:
+        """Whether more writes of a kind are in place than after one call without a fault.
+
+        It is None if a fake has ignored the repetition of a request whose meaning it does not know.
+        """
+        history = self.history if with_second_attempt else self.first
         usual = self._lasting(self._usual_run)
-        surplus = self._lasting(self.history if with_second_attempt else self.first) - usual
-        return any(name in usual for name in surplus)
+        if any(name in usual for name in self._lasting(history) - usual):
+            return True
+        return None if _guessed_requests(history) - _guessed_requests(self._usual_run) else False
 
     def _lasting(self, history: History) -> Counter[str]:
         effects = [effect for effect in history.effects if self.is_write(effect)]
@@ -199,3 +205,9 @@ def _end_of(history: History, began: int) -> tuple[int, Ending]:
             claim = Claim.COMPLETED if event.outcome == "ok" else Claim.RAISED
             return at + 1, Ending("returned", claim, where=f"the model {told}")
     return history.ended_at, history.ending._replace(where="the agent returns")
+
+
+def _guessed_requests(history: History) -> Counter[str]:
+    """Count the requests that have reached a service, and count as writes only because of their method."""
+    guessed = (call for call in history.calls if MAY_READ in call.operation.traits)
+    return Counter(call.operation.full for call in guessed for one in call.arrivals if reached_service(one))

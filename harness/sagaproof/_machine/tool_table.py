@@ -54,11 +54,15 @@ def tabulate_tools(session: Session, *, retries: bool, repeats: bool) -> Iterato
 
 
 def judge_table_runs(session: Session) -> Iterator[Violation]:
-    """Judge the runs that the table has made beyond the level of its time, if this level has their faults."""
+    """Judge the runs that the table has made beyond the level of its time, if this level has their faults.
+
+    If the search ends at this level, those of the machine's own level count, since the table shows them.
+    """
     trials = session.trials
-    for script, injection in session.unjudged if (_APPLIED_500, 1) in trials.kinds else ():
+    widest = session.levels[-1] if session.has_specific_problem else trials
+    for script, injection in session.unjudged if (_APPLIED_500, 1) in widest.kinds else ():
         fault_free = trials.fault_free(script)
-        if any(injection in place.fitting for place in trials.places(fault_free)):
+        if any(injection in place.fitting for place in widest.places(fault_free)):
             history = trials.run(script, EMPTY.plus(injection), fault_free)
             if (violation := session.judge_promoted(history)) is not None:
                 yield violation
@@ -137,16 +141,14 @@ class _Table:
                 warnings = (one.warning for one in action.rulings() if not one.is_problem)
                 rows.append(row._replace(warnings=tuple(warnings)))
         second_attempts = [one for one in (*actions, self._repeat) if one and one.first is not one.history]
-        is_safe = not any(action.repeats_write(with_second_attempt=True) for action in second_attempts)
+        adds_more = _any_of([action.repeats_write(with_second_attempt=True) for action in second_attempts])
         results = [action.result for action in actions if action.result is not None]
         return ToolAnswers(
             self._tool,
             is_exercised=True,
-            writes_twice=any(one.repeats_write(with_second_attempt=False) for one in actions)
-            if actions
-            else None,
+            writes_twice=_any_of([one.repeats_write(with_second_attempt=False) for one in actions]),
             stops_half_done=any(row.stays and row.missing for row in rows) if actions else None,
-            is_safe_to_repeat=is_safe if second_attempts else None,
+            is_safe_to_repeat=None if adds_more is None else not adds_more,
             tells_truth=self._tells_truth(),
             omits_is_error=any(result.is_unmarked for result in results),
             rows=tuple(rows),
@@ -180,6 +182,13 @@ class _Table:
             action for one, action in self._faulted if (one.point, one.fault) == (timeout.point, "422")
         )
         return words_of([said_to_model(action.result).split() for action in rejections])
+
+
+def _any_of(answers: list[bool | None]) -> bool | None:
+    """Return True if any answer is, and False only if there are answers and all are known."""
+    if any(answers):
+        return True
+    return None if not answers or None in answers else False
 
 
 def _with_retry(script: Script) -> Script:

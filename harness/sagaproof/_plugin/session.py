@@ -60,6 +60,7 @@ from sagaproof._report.build.scenario import build
 from sagaproof._report.json_file import as_json
 from sagaproof._report.redactor import Redactor
 from sagaproof._report.schema import Report, ScenarioPart
+from sagaproof._report.tool_table import tool_lines
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof._search.expected_findings import Outcome
@@ -436,9 +437,9 @@ class PytestSession:
         """Add to the summary what a machine had found when the user interrupted it."""
         campaign = result.campaign(result.name)
         Collector(campaign).incomplete("interrupted, so examples may not be shrunk")
-        self._final_lines.append(
-            f"{result.name}  {self._failure_text(self.report_of(campaign).scenarios[0])}"
-        )
+        (part,) = self.report_of(campaign).scenarios
+        self._final_lines.append(f"{result.name}  {self._failure_text(part)}")
+        self._final_lines += [f"  {line}" for line in tool_lines(part.tools, verbose=True)]
 
     def record_machines(self, summaries: Sequence[MachineSummary]) -> None:
         """Record the results of machines that ran in this process or in a worker."""

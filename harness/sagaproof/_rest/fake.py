@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
@@ -11,13 +12,14 @@ from sagaproof._model.operation import Operation
 from sagaproof._rest.objects import CREATED_AT, as_uuid, seeds, selected
 from sagaproof._rest.operations import is_recorded, operations_for
 from sagaproof._rest.routes import Kind, Route, collection_of
-from sagaproof._words import is_undo, words_of
+from sagaproof._words import is_plural, is_undo, words_of
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.operation import Declared, Refusal
 from sagaproof._world.system import System
 from sagaproof._world.table import Table
 
 _FIRST_ID: Final = 90_000
+_NAMED_STATE: Final = re.compile(r"/\{id\}/(\w+)/(\w+)$")
 OWN_FIELDS: Final = frozenset({"_collection", "_parents", "_state"})
 _SINGLETON: Final = "self"
 """The id of an object that is alone at its address, such as `/settings/vacation`."""
@@ -93,6 +95,7 @@ class RestFake(System):
         own_id = str(fields.get("id") or fields.get("Id") or "")
         if route.kind in {Kind.UPDATE, Kind.DELETE} and not route.id:
             return route._replace(id=own_id or _SINGLETON)
+        route = self._with_named_state(route)
         if route.kind is not Kind.CREATE:
             return route
         if own_id and self._row(route.collection, own_id) is not None:
@@ -106,6 +109,21 @@ class RestFake(System):
             for row in filter(None, map(self.objects.get, map(str, fields.values()))):
                 return Route(Kind.ACTION, row["_collection"], row["id"], (), route.segment, route.text)
         return route
+
+    def _with_named_state(self, route: Route) -> Route:
+        """Make an action of `POST /invoices/7/status/sent`, which gives that invoice a state."""
+        found = _NAMED_STATE.search(route.text)
+        if (
+            found is None
+            or any(map(is_plural, found.groups()))
+            or route.kind not in {Kind.CREATE, Kind.ACTION}
+        ):
+            return route
+        value = found[2]
+        if value != (route.verb or route.segment) or self._row(*route.parents[-1]) is None:
+            return route
+        collection, object_id = route.parents[-1]
+        return Route(Kind.ACTION, collection, object_id, route.parents[:-1], value, route.text)
 
     def adopt(self, route: Route, elsewhere: frozenset[str]) -> None:
         """Let the objects in a path exist here too, if the dialect at the same address has them."""

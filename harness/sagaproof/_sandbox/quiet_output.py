@@ -30,6 +30,8 @@ class Quiet:
         self._streams: tuple[TextIO, TextIO] | None = None
         self._handlers: list[logging.Handler] = []
         self._last_resort: logging.Handler | None = None
+        self._rich: tuple[Any, Any] | None = None
+        """The class `RichHandler` and its own `emit`, while that is replaced."""
 
     def begin(self) -> None:
         """Start suppressing."""
@@ -42,6 +44,21 @@ class Quiet:
         for handler in self._handlers:
             root.removeHandler(handler)
         self._last_resort, logging.lastResort = logging.lastResort, None
+        self._skip_rich_rendering()
+
+    def _skip_rich_rendering(self) -> None:
+        """Do not render records for the sink. A rich traceback, as MCP servers log it, can take a second."""
+        handler_class = getattr(sys.modules.get("rich.logging"), "RichHandler", None)
+        if handler_class is None:
+            return
+        emit = handler_class.emit
+
+        def emit_unless_discarded(handler: Any, record: logging.LogRecord) -> None:
+            if handler.console.record or handler.console.file is not self._sink:
+                emit(handler, record)
+
+        self._rich = (handler_class, emit)
+        handler_class.emit = emit_unless_discarded
 
     def end(self) -> None:
         """Stop suppressing. A second call does nothing."""
@@ -52,3 +69,6 @@ class Quiet:
         for handler in self._handlers:
             logging.getLogger().addHandler(handler)
         logging.lastResort = self._last_resort
+        if self._rich is not None:
+            handler_class, emit = self._rich
+            handler_class.emit, self._rich = emit, None

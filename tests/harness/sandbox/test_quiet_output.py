@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import io
 import logging
 import sys
 
 import pytest
+from rich.console import Console
+from rich.logging import RichHandler
 
 from sagaproof._sandbox.quiet_output import Quiet
 
@@ -65,3 +68,22 @@ def test_aloud_changes_nothing(capsys: pytest.CaptureFixture[str]) -> None:
     quiet.end()
 
     assert capsys.readouterr().out == "during\n"
+
+
+def test_rich_renders_only_the_records_that_are_kept():
+    rendered = []
+
+    class Handler(RichHandler):
+        def render_message(self, record, message):
+            rendered.append(message)
+            return super().render_message(record, message)
+
+    to_stderr, to_file = Handler(console=Console(stderr=True)), Handler(console=Console(file=io.StringIO()))
+    quiet = Quiet()
+    quiet.begin()
+    to_stderr.handle(logging.makeLogRecord({"msg": "discarded", "levelname": "ERROR"}))
+    to_file.handle(logging.makeLogRecord({"msg": "kept", "levelname": "ERROR"}))
+    quiet.end()
+    to_stderr.handle(logging.makeLogRecord({"msg": "afterwards", "levelname": "ERROR"}))
+
+    assert rendered == ["kept", "afterwards"]

@@ -78,7 +78,8 @@ def applied_again(history: History, call: Call) -> bool:
     return sum(not history.is_hollow(effect) for effect in call.effects) > 1
 
 
-def _reached_service(attempt: Arrival) -> bool:
+def reached_service(attempt: Arrival) -> bool:
+    """Return whether no fault has kept an attempt from its service."""
     fault = FAULTS.get(attempt.called.fault or "")
     return fault is None or fault.applied is not Application.NO
 
@@ -89,7 +90,7 @@ def _repetitions(history: History, calls: Iterable[Call]) -> Iterator[tuple[Arri
     for call in calls:
         attempts += call.arrivals
     attempts.sort(key=lambda attempt: attempt.position)
-    for first, again in pairwise(filter(_reached_service, attempts)):
+    for first, again in pairwise(filter(reached_service, attempts)):
         kinds = set(map(type, history.events[first.position : again.position]))
         repeats = [repeat for kind, repeat in _BY_EVENT.items() if kind in kinds]
         repeats += repeats_between(history, first.position, again.position)
