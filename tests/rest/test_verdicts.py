@@ -104,3 +104,15 @@ def test_a_response_that_the_saga_cannot_use_is_no_problem():
 
     assert_message(error_of(test), "POST /orders", "payload", "respond=")
     assert not attempt(test).findings
+
+
+def test_workers_give_the_same_verdict():
+    def test():
+        send("POST", "/seats", row=7)
+        with suppress(httpx.HTTPError):
+            send("POST", "/invoices/101/send")
+        send("POST", "/entries", note="booked")
+
+    alone, shared = (explored(explore(systems=SYSTEMS, level="standard", workers=n)(test)) for n in (1, 2))
+    assert (shared.runs, problems(shared)) == (alone.runs, problems(alone))
+    assert problems(alone)
