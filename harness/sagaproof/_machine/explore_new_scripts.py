@@ -14,9 +14,10 @@ from dataclasses import replace
 from itertools import chain, zip_longest
 from typing import Final
 
+from sagaproof._checks.mistakes import Mistake
 from sagaproof._machine.arguments import ResultField
 from sagaproof._machine.live_run import LiveRun
-from sagaproof._machine.run_script import Place, Trial, Trials, classes_by_point, is_shared
+from sagaproof._machine.run_script import Kind, Place, Trial, Trials, classes_by_point, is_shared
 from sagaproof._machine.session import Promotion, Session, Violation
 from sagaproof._model.event import AtPoint
 from sagaproof._model.history import Call, History
@@ -29,6 +30,8 @@ from sagaproof._search.retries import is_retried
 
 RUNS_MAX: Final = 4000
 _STACK_MAX: Final = 8
+_STACK_WITHOUT_ROLLBACK: Final = 2
+"""Enough to show an order. Deeper stacks are slow, and pay off only once the agent has a rollback."""
 
 
 def unwind_after_each_tool(session: Session, *, gives_up: bool) -> Iterator[Violation]:
@@ -60,7 +63,7 @@ def _stacks(session: Session, *, gives_up: bool) -> Iterator[Trial]:
     while waiting:
         has_grown, postponed = False, []
         for tool in waiting:
-            below = stack[-_STACK_MAX:]
+            below = _top(session, stack)
             run = _run_of(session, below)
             call = call_towards(session, run, tool)
             if call is None and below:
@@ -82,7 +85,7 @@ def _stacks(session: Session, *, gives_up: bool) -> Iterator[Trial]:
     if not stack:
         return
     # With only one reversible tool, it has to be called twice to show an order, or to surround a pivot.
-    *earlier, last = stack[-_STACK_MAX:]
+    *earlier, last = _top(session, stack)
     scripts = [[*(earlier or [last]), pivot, last] for pivot in pivots]
     if not earlier:
         scripts.append([last, last])
@@ -90,6 +93,12 @@ def _stacks(session: Session, *, gives_up: bool) -> Iterator[Trial]:
         run = _run_of(session, tools)
         run.end(gives_up=gives_up or run.progress.failed)
         yield session.end_run()
+
+
+def _top(session: Session, stack: list[str]) -> list[str]:
+    """Return the calls that precede the next tool."""
+    fails_without_rollback = Kind(Mistake.NO_ROLLBACK.value) in session.seen
+    return stack[-(_STACK_WITHOUT_ROLLBACK if fails_without_rollback else _STACK_MAX) :]
 
 
 def _run_of(session: Session, tools: list[str]) -> LiveRun:

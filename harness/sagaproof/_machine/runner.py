@@ -209,16 +209,17 @@ class _Search:
         gives_up = getattr(self._machine, "give_up", None) is not None
         # A machine with a rule of its own decides how tools are called.
         calls_any_tool = self._machine.call_tool is AgentRules.call_tool
+        # The table comes first, because its scripts are the shortest, and a user may interrupt the search.
+        if calls_any_tool and not session.tools:
+            retries = getattr(self._machine, "retry_failed_call", None) is not None
+            repeats = getattr(self._machine, "repeat_call", None) is not None
+            searches.append(tabulate_tools(session, retries=retries, repeats=repeats))
         if calls_any_tool:
             searches.append(unwind_after_each_tool(session, gives_up=gives_up))
         if gives_up:
             searches.append(reach_compensations(session))
         if calls_any_tool:
             searches.append(fail_each_tool(session))
-        if calls_any_tool and not session.tools:
-            retries = getattr(self._machine, "retry_failed_call", None) is not None
-            repeats = getattr(self._machine, "repeat_call", None) is not None
-            searches.append(tabulate_tools(session, retries=retries, repeats=repeats))
         searches.append(judge_table_runs(session))
         searches.append(fill_matrix(session))
         if promotes:
