@@ -105,3 +105,4 @@ def test_an_interrupted_machine_shows_what_it_has_found(example):
     output = example({"test_it": AGENT + interrupted}).run("-rN", apart=True).came_to(2).output
     assert "billing.issue_credit" in card_in(output)
     assert_any_message(output.splitlines(), "interrupted", "shrunk", varying=r"\d+")
+    assert "safe to repeat" in output
