@@ -129,7 +129,7 @@ def test_a_machine_cancels_the_pivot_with_a_single_example():
         agent = Cancellable
         tools = {"credit": {}, "reply": {}}  # noqa: RUF012
         options = {"level": "basic", "exclude": {"billing.*=*": "only the pivot matters"}}  # noqa: RUF012
-        call_after_end = None
+        call_after_end = retry_failed_call = repeat_call = None
         set_up = staticmethod(set_up)
 
     Machine.TestCase.settings = hypothesis.settings(max_examples=1, database=None, derandomize=True)

@@ -21,7 +21,7 @@ def load(path: Path) -> tuple[Mapping[str, Any], Callable[[str], Any]]:
         from referencing.exceptions import Unresolvable  # noqa: PLC0415
     except ImportError as error:
         raise UsageError(
-            f"openapi= needs {error.name}", advice="Install it with: pip install 'sagaproof[openapi]'"
+            f"openapi= needs {error.name}", advice="Install it with: pip install PyYAML referencing"
         ) from error
     try:
         text = read_text(path, _BYTES_MAX)

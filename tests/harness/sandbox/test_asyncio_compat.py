@@ -17,6 +17,7 @@ from sagaproof.errors import InternalError
 SOURCE = Path(sagaproof.__file__).parent
 OF_OTHER_LIBRARIES = {
     ("_drivers/engines/dbos/compat.py", "_context"),
+    ("_intercept/clients/aiohttp.py", "_loop"),
     ("_intercept/databases/asyncpg_driver.py", "_loop"),
 }
 
