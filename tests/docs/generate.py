@@ -171,12 +171,11 @@ def _calls(fault: Fault) -> str:
 
 
 def _stands_for(fault: Fault) -> str:
-    if fault.lands is Lands.BEFORE_COMMIT:
-        return _ENABLED_BY["commit"]
     if fault.trait in {MODEL_RESPONSE.name, MODEL_STREAM.name, HAS_CALLER}:
         return "with `agents.model_api`"
-    if fault.family in _ENABLED_BY:
-        return _ENABLED_BY[fault.family]
+    family = "commit" if fault.lands is Lands.BEFORE_COMMIT else fault.family
+    if family in _ENABLED_BY:
+        return _ENABLED_BY[family]
     if fault.learnt is Observed.DEATH or (fault.family == "store" and fault.representative is None):
         return "with `recover=` or `redeliver=`"
     if fault.family == "cancel":
