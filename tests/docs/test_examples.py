@@ -10,9 +10,10 @@ from pathlib import Path
 import pytest
 import sqlalchemy  # noqa: F401  # its compiled modules fail if pytester unloads it between two guides
 from tests.messages import assert_any_message
+from tests.rest.support import serving
 from tests.snapshot import require_kept
 
-from sagaproof import AfterRestart
+from sagaproof import AfterRestart, rest
 
 integration = pytest.mark.integration
 
@@ -72,9 +73,34 @@ def test_readme(page, walk):
 
 def test_every_python_block_of_a_guide_is_a_file(page):
     guides = {path.stem for path in (page("README.md").path.parent / "docs" / "guides").iterdir()}
-    guides -= {"agents", "custom-fakes"}  # their other blocks have tests of their own
+    guides -= {"agents", "custom-fakes", "rest"}  # their other blocks have tests of their own
     for name in ("tutorial", "runtime/guide", *(f"guides/{guide}" for guide in guides)):
         assert [block.text for block in page(f"docs/{name}.md").of("python") if not block.name] == []
+
+
+@integration
+def test_the_server_of_the_rest_guide(page, walk):
+    for block in page("docs/guides/rest.md").of("python"):
+        if block.name:
+            walk.write(block)
+    output = walk.pytester.runpytest_subprocess("test_desk_server.py", "-p", "_sagaproof_pytest").stdout
+    (shown,) = page("docs/guides/rest.md").of("console")
+    table = [line for line in shown.text.splitlines() if line.startswith("  ")]
+    assert len(table) == 2
+    assert set(table) <= set(output.lines)
+
+
+def test_the_fragments_of_the_rest_guide(page, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "specs").mkdir()
+    (tmp_path / "specs/xero_accounting.yaml").write_text("{openapi: 3.0.0, paths: {/Invoices: {}}}")
+    fragments = [block.text for block in page("docs/guides/rest.md").of("python") if not block.name]
+    assert fragments
+    with serving(rest("https://api.helpdesk.example")) as world:
+        world.helpdesk.add("tickets", subject="Late")
+        for fragment in fragments:
+            exec(fragment, {"rest": rest, "world": world})
+        assert [one["email"] for one in world.helpdesk.all("customers")] == ["kim@acme.test"]
 
 
 def test_custom_checks(page, walk):
