@@ -177,13 +177,14 @@ def call_towards(session: Session, run: LiveRun, tool: str) -> ToolCall | None:
     return None
 
 
-def _has_effect(run: LiveRun, call: ToolCall) -> bool:
-    return call.call_id in run.activity and run.activity[call.call_id].has_effect
+def had_effect(run: LiveRun, call: ToolCall | None) -> bool:
+    """Return whether a tool call was made and changed something."""
+    return call is not None and call.call_id in run.activity and run.activity[call.call_id].has_effect
 
 
 def _is_needed_later(session: Session, run: LiveRun, call: ToolCall) -> bool:
     """Return whether a call belongs on the stack: it had an effect, or a script passes its result on."""
-    if _has_effect(run, call):
+    if had_effect(run, call):
         return True
     arguments = (
         argument for signature in session.vocabulary.tools.values() for argument in signature.values()
@@ -224,7 +225,7 @@ def fail_each_tool(session: Session) -> Iterator[Violation]:
     for tool in session.vocabulary.tools:
         run = session.start_run()
         call = call_towards(session, run, tool)
-        has_effect = call is not None and _has_effect(run, call)
+        has_effect = had_effect(run, call)
         run.end(gives_up=run.progress.failed)
         trial = session.end_run()
         if (violation := session.count_systematic(trial)) is not None:

@@ -57,7 +57,7 @@ class ToolAction(Consequences):
 
     @cached
     def result(self) -> ToolReturned | None:
-        """What the model gets for the first attempt. None if the tool's exception has ended the run."""
+        """The result of the first attempt. None if the tool's exception has ended the run."""
         later = self.first.events[self._began :]
         return next((event for event in later if isinstance(event, ToolReturned)), None)
 

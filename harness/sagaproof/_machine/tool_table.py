@@ -8,7 +8,7 @@ from itertools import chain
 from typing import Final
 
 from sagaproof._checks.analysis.agent_steps import said_to_model
-from sagaproof._machine.explore_new_scripts import call_towards, first_and_last
+from sagaproof._machine.explore_new_scripts import call_towards, first_and_last, had_effect
 from sagaproof._machine.session import Session, Violation
 from sagaproof._machine.tool_action import ToolAction
 from sagaproof._model.claim import Claim
@@ -38,9 +38,7 @@ def tabulate_tools(session: Session, *, retries: bool, repeats: bool) -> Iterato
             continue
         run = session.start_run()
         call = call_towards(session, run, tool)
-        has_effect = (
-            call is not None and call.call_id in run.activity and run.activity[call.call_id].has_effect
-        )
+        has_effect = had_effect(run, call)
         can_call_again = run.can_call(tool)
         run.end(gives_up=run.progress.failed)
         usual = session.end_run().history

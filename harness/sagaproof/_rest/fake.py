@@ -26,7 +26,7 @@ _SINGLETON: Final = "self"
 
 
 class Order(NamedTuple):
-    """What a request asks of the fake. With `has_uuids`, the ids of its collection are UUIDs."""
+    """A request to the fake. With `has_uuids`, the ids of its collection are UUIDs."""
 
     route: Route
     fields: Mapping[str, Any]

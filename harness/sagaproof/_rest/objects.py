@@ -17,7 +17,7 @@ CREATED_AT: Final = "2026-01-01T00:00:00Z"
 """The timestamp of each object. Reading the clock would turn some pruning rules off."""
 
 _LITERAL: Final = re.compile(r"'([^']+)'|\"([^\"]+)\"|([\w.+-]+@[\w.-]+)")
-"""What a query in an unknown language searches for: a quoted text or an email address."""
+"""The search term of a query in an unknown language: a quoted text or an email address."""
 
 
 @cache

@@ -24,7 +24,7 @@ _CUSTOM_METHOD: Final = re.compile(r"(?<=\w)[:.](?=[a-z]+[A-Za-z]*$)")
 
 
 class Kind(Enum):
-    """What a request does."""
+    """The effect of a request."""
 
     LIST = auto()
     GET = auto()

@@ -146,7 +146,7 @@ class Ruling(NamedTuple):
 
     @property
     def warning(self) -> str:
-        """What the rule has found, and why that is no problem."""
+        """The finding of the rule, and the reason why it is only a warning."""
         return f"{self.harm.says}; only a warning, because {self.harm.excuse} [{self.rule.slug}]"
 
 

@@ -62,7 +62,7 @@ class McpDriver:
 
     @property
     def hints(self) -> dict[str, Hint]:
-        """What the annotations of each tool promise."""
+        """The hint in the annotations of each tool."""
         return {name: tool.hint for name, tool in self._offered.items()}
 
     @property
