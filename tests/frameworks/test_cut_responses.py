@@ -6,8 +6,9 @@ from contextlib import suppress
 import httpx
 import pytest
 from tests.frameworks import api_agents as made
+from tests.frameworks import test_model_faults
 from tests.frameworks.test_model_api import AGENTS, each_agent
-from tests.frameworks.test_model_faults import explored, problems
+from tests.frameworks.test_model_faults import problems
 from tests.frameworks.test_models import CREDIT, HTTP, NOTE, applied, credit, mail, run
 
 from sagaproof import agents
@@ -17,6 +18,11 @@ pytestmark = pytest.mark.integration
 CUT = "agent.model_response.1=arguments-cut"
 RESENT = "agent.model_request.1=message-resent"
 TOOLS = [{"type": "function", "function": made.declaration(tool)} for tool in (credit, mail)]
+
+
+def explored(agent, *calls, level="basic"):
+    """Explore every fault of the agent. By default, the helper leaves out those of this file."""
+    return test_model_faults.explored(agent, *calls, level=level, families=["agent"])
 
 
 def plans(scenario):
@@ -117,7 +123,10 @@ def test_a_write_that_is_safe_to_repeat_survives_the_second_message():
         body = {"customer": "cus_7", "amount": amount}
         return HTTP.post("https://billing.test/credits", json=body, headers={"Idempotency-Key": "7"}).json()
 
-    assert RESENT not in plans(explored(agents.model_api(made.chat_loop([credit])), CREDIT, level="standard"))
+    agent = agents.model_api(made.chat_loop([credit]))
+    (relayed,) = run(agent, CREDIT, plan=RESENT).failed_relays.values()
+    assert relayed.caller_tried_again
+    assert RESENT not in plans(explored(agent, CREDIT, level="standard"))
 
 
 def test_the_caller_does_not_resend_if_the_agent_gets_over_the_failure():
