@@ -16,7 +16,7 @@ from tests.rest.support import URL, send
 
 from sagaproof import AgentMachine, Script, ToolCall, agents, explore, rest
 from sagaproof._api.machine_results import RESULTS, VacuousMachine
-from sagaproof._machine.run_script import Found
+from sagaproof._machine.run_script import Found, Trials
 from sagaproof._report.build.scenario import build
 from sagaproof._report.failure_table import cells_of
 from sagaproof._report.html.page import as_html
@@ -220,6 +220,19 @@ def test_a_repetition_by_the_model_does_not_hide_the_retry_that_the_table_shows(
     scenario = result_of(server_of(create_again_after_500), level)
     assert scenario.tools[0].writes_twice
     assert (scenario.level, problems(scenario)) == ("basic", [*more, "repeated-tool-call"])
+
+
+def test_each_level_judges_the_retry_of_the_model_after_a_lost_response(monkeypatch):
+    levels, judged = [], Trials.judged
+
+    def spy(trials, history):
+        if str(history.plan).endswith("=lost") and "_retry" in repr(history.script):
+            levels.append(trials.settings.level)
+        return judged(trials, history)
+
+    monkeypatch.setattr(Trials, "judged", spy)
+    assert problems(result_of(server_of(rename), "strict")) == []
+    assert levels == ["basic", "standard", "strict"]
 
 
 def test_fail_fast_does_not_stop_at_no_rollback():

@@ -82,7 +82,9 @@ class Session:
         promoted: The scripts that were the first to reach a cell of the fault matrix.
         unmodelled: The requests that a dialect lacks. Their runs are neither judged nor counted.
         tools: The answers about each tool that has had an effect in its systematic run.
-        unjudged: The runs behind those answers whose faults belong to a higher level than the first.
+        table_runs: The runs behind those answers. They are made once, and judged at each level.
+        has_judged_table: Whether this level has judged them.
+        unjudged: Further runs behind those answers, whose faults belong to a higher level than the first.
         notices: Where the search stopped, and the compensations that never ran. None fails the machine.
         on_problem: Is called when a level first shows a kind of problem, long before the search ends.
     """
@@ -100,6 +102,7 @@ class Session:
             application_calls=vocabulary.routes.application_calls,
         )
         self.tools: dict[str, ToolAnswers] = {}
+        self.table_runs: list[History] = []
         self.unjudged: list[tuple[Script, Injection]] = []
         self.notices: list[Notice] = []
         self.on_problem: Callable[[Cause], None] = lambda _cause: None
@@ -126,6 +129,7 @@ class Session:
         self.passed_over: set[Kind] = set()
         self.omitted: set[Kind] = set()
         self.promoted: dict[str, tuple[Script, Plan]] = {}
+        self.has_judged_table = False
         self._cells: set[object] = set()
         self._fault_free: OrderedDict[str, History] = OrderedDict()
 

@@ -32,6 +32,7 @@ def tabulate_tools(session: Session, *, retries: bool, repeats: bool) -> Iterato
     The model calls a tool again after an error if it `retries`, and after a success if it `repeats`.
     """
     vocabulary = session.vocabulary
+    session.has_judged_table = True
     for tool in vocabulary.tools:
         is_read = tool in vocabulary.working and not vocabulary.working[tool].writes
         if tool in vocabulary.routes.handoffs or is_read:
@@ -46,16 +47,22 @@ def tabulate_tools(session: Session, *, retries: bool, repeats: bool) -> Iterato
             continue
         table = _Table(session, tool, usual, retries=retries and can_call_again)
         for history in chain(table.with_faults(), table.repeated() if repeats and can_call_again else ()):
+            session.table_runs.append(history)
             if (violation := session.judge_promoted(history)) is not None:
                 yield violation
         session.tools[tool] = table.answers()
 
 
 def judge_table_runs(session: Session) -> Iterator[Violation]:
-    """Judge the runs that the table has made beyond the level of its time, if this level has their faults.
+    """Judge the runs of the table with the checks of this level, if it has their faults.
 
-    If the search ends at this level, those of the machine's own level count, since the table shows them.
+    If the search ends at this level, the faults of the machine's own level count, since the table shows them.
     """
+    runs = () if session.has_judged_table else session.table_runs
+    session.has_judged_table = True
+    for history in runs:
+        if (violation := session.judge_promoted(history)) is not None:
+            yield violation
     trials = session.trials
     widest = session.levels[-1] if session.has_specific_problem else trials
     for script, injection in session.unjudged if (_APPLIED_500, 1) in widest.kinds else ():
