@@ -92,6 +92,14 @@ def rename_and_say_why() -> str:
         return f"Error: {error}"
 
 
+async def rename_and_say_nothing() -> str:
+    try:
+        async with httpx.AsyncClient() as client:
+            return (await client.patch(f"{URL}/contacts/101", json={"name": "Kim"})).raise_for_status().text
+    except httpx.HTTPError as error:
+        return f"Error: {error}"  # the timeout of an async client has no text
+
+
 def create_and_read_more() -> str:
     return send("POST", "/leads", email="kim@acme.test")["payload"]
 
@@ -126,6 +134,7 @@ def problems(scenario):
     [
         # exercised, writes twice, half done, safe to repeat, true after a timeout
         (rename_and_say_why, "yes no no yes yes", []),
+        (rename_and_say_nothing, "yes no no yes no", []),
         (create_once, "yes no no yes no", []),
         (create, "yes no no no no", ["repeated-tool-call"]),
         (create_with_retry, "yes yes no no no", ["duplicate-write", "repeated-tool-call"]),

@@ -13,8 +13,10 @@ from typing import Any
 
 import certifi
 import httpx
+import httpx2
 import pytest
 import respx
+from tests.intercept import failing_servers
 from tests.messages import raises_message
 
 from sagaproof._inject.gate import Gate
@@ -530,3 +532,22 @@ def test_cookies_work_while_requests_are_intercepted():
 
     assert len(seen) == 1
     assert httpx.Cookies.extract_cookies is extract
+
+
+@pytest.mark.parametrize("library", [httpx, httpx2])
+@pytest.mark.parametrize(
+    ("failure", "fault"), [("refused", "refused"), ("timeout", "timeout"), ("reset", "dropped")]
+)
+def test_the_error_of_an_async_client_has_the_text_of_the_real_one(library, failure, fault):
+    async def error_of(url, timeout):
+        async with library.AsyncClient(timeout=timeout, trust_env=False) as client:
+            with pytest.raises(library.TransportError) as raised:
+                await client.post(f"{url}/credits", json=CREDIT)
+        return raised.type, str(raised.value)
+
+    with failing_servers.serving(failing_servers.http, failure) as port:
+        real = asyncio.run(error_of(f"http://127.0.0.1:{port}", 0.4 if failure == "timeout" else 20))
+    stage = Stage()
+    stage.under(f"billing.issue_credit.1={fault}")
+    with stage.tap:
+        assert asyncio.run(error_of(URL, 0.01)) == real

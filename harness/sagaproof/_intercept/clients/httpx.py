@@ -13,7 +13,7 @@ import os
 import ssl
 import sys
 import time
-from collections.abc import AsyncIterator, Callable, Generator, Iterator
+from collections.abc import AsyncIterator, Callable, Generator, Iterator, Mapping
 from contextlib import AsyncExitStack, ExitStack, aclosing, closing, contextmanager, suppress
 from functools import cache, partial
 from http.cookiejar import CookieJar
@@ -37,6 +37,13 @@ _ERRORS: Final = {
     Failure.TIMEOUT: ("ReadTimeout", "The read operation timed out"),
     Failure.RESET: ("ReadError", "[Errno 104] Connection reset by peer"),
 }
+_ASYNC_ERRORS: Final = {
+    Failure.REFUSED: ("ConnectError", "All connection attempts failed"),
+    Failure.TIMEOUT: ("ReadTimeout", ""),
+    Failure.RESET: ("ReadError", ""),
+}
+"""The texts of an async client come from anyio. A handler that only passes on `str(error)` says nothing."""
+
 _BACKOFF_S: Final = 0.5
 _SERVE: Final = "sagaproof_serve"
 _TEST_HOSTS: Final = frozenset({"testserver", "test", "localhost", "127.0.0.1"})
@@ -247,7 +254,7 @@ _ROUTER: Final = _Router()
 
 def _respond(handler: Handler, request: Request, native: Any) -> Any:
     def serve() -> Any:
-        return _native_response(handler.handle(request), native)
+        return _native_response(handler.handle(request), native, _ERRORS)
 
     if _library(native) is not httpx:
         return serve()
@@ -257,7 +264,7 @@ def _respond(handler: Handler, request: Request, native: Any) -> Any:
 
 async def _respond_async(handler: Handler, request: Request, native: Any) -> Any:
     async def serve() -> Any:
-        return _native_response(await handler.handle_async(request), native)
+        return _native_response(await handler.handle_async(request), native, _ASYNC_ERRORS)
 
     if _library(native) is not httpx:
         return await serve()
@@ -269,12 +276,12 @@ async def _respond_async(handler: Handler, request: Request, native: Any) -> Any
     raise error
 
 
-def _native_response(result: Result, native: Any) -> Any:
+def _native_response(result: Result, native: Any, errors: Mapping[Failure, tuple[str, str]]) -> Any:
     """Return the library's response, or raise its exception."""
     library = _library(native)
     outcome, call = result
     if isinstance(outcome, Failure):
-        name, message = _ERRORS[outcome]
+        name, message = errors[outcome]
         raise tagged(getattr(library, name)(message, request=native), call)
     if isinstance(outcome, Response) and _is_readable(outcome.native, library):
         outcome.native.headers.update(tags_of(outcome))
