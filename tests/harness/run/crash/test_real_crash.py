@@ -15,8 +15,11 @@ from typing import Any, ClassVar
 
 import anyio
 import pytest
+from tests.campaigns import explored, problems
 from tests.messages import raises_message
+from tests.rest.support import URL, send
 
+from sagaproof import explore, rest
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Applied, Called, Died, HandlerReturned, Notified, Restarted, StoreWrite
@@ -384,3 +387,17 @@ def test_no_process_and_no_folder_is_left(run: Run, monkeypatch: pytest.MonkeyPa
     for process in begun:
         with pytest.raises(ChildProcessError):
             os.waitpid(process, os.WNOHANG)
+
+
+@pytest.mark.parametrize("key", [{}, {"idempotency_key": "k"}], ids=["without a key", "with a key"])
+def test_a_rest_fake_gives_the_verdict_of_simulated_crashes(key):
+    def test():
+        order = send("POST", "/orders", sku="a", **key)["id"]
+        send("PATCH", f"/orders/{order}", note="gift")
+        return "completed"
+
+    options = {"systems": [rest(URL)], "level": "standard", "families": ["crash"], "faults": 1}
+    simulated = explored(explore(**options, recover=test)(test))
+    real = explored(explore(**options, recover=test, crash="real")(test))
+    assert (real.runs, problems(real)) == (simulated.runs, problems(simulated))
+    assert bool(problems(real)) == (not key)
