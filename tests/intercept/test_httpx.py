@@ -539,8 +539,8 @@ def test_cookies_work_while_requests_are_intercepted():
     ("failure", "fault"), [("refused", "refused"), ("timeout", "timeout"), ("reset", "dropped")]
 )
 def test_the_error_of_an_async_client_has_the_text_of_the_real_one(library, failure, fault):
-    async def error_of(url, timeout):
-        async with library.AsyncClient(timeout=timeout, trust_env=False) as client:
+    async def error_of(url, seconds):
+        async with library.AsyncClient(timeout=seconds, trust_env=False) as client:
             with pytest.raises(library.TransportError) as raised:
                 await client.post(f"{url}/credits", json=CREDIT)
         return raised.type, str(raised.value)
