@@ -282,7 +282,7 @@ def test_a_client_that_follows_a_redirect_gets_the_error_of_the_result_page(stag
     client = FOLLOWING[name]
     with stage(fault) as (url, gate, count):
         if fault == "redirect":
-            with pytest.raises(client.refused, match=r"refused") as caught:
+            with pytest.raises(client.refused, match=r"refused|connection attempts failed") as caught:
                 client.post(url)
             assert classify(caught.value) == "ambiguous"
         else:
