@@ -103,6 +103,27 @@ def test_a_step_that_sets_a_value_back_is_no_compensation_in_a_saga_without_any(
     assert problems(explored(test)) == {"missing-compensation"}
 
 
+@pytest.mark.parametrize(
+    ("outcome", "expected"), [("raises", set()), ("compensated", {"missing-compensation"})]
+)
+def test_steps_that_look_like_a_rollback_in_the_wrong_order_stay_after_a_pivot(outcome, expected):
+    @explore(level="basic")
+    def test(world):
+        world.crm.add_ticket("9104", status="open")
+        for status in ("pending", "solved", "open", "pending"):
+            world.direct.crm.set_ticket_status(ticket_id="9104", status=status)
+        try:
+            world.direct.mail.send(to="kim@acme.test", subject="Sorry", body="Sorry")
+        except (ToolError, TimeoutError):
+            if outcome == "raises":
+                raise
+            return outcome
+        return "completed"
+
+    plan = "mail.send.1=lost" if outcome == "raises" else "mail.send.1=422"
+    assert problems(explored(test, plan)) == expected
+
+
 def test_a_swallowed_release_is_found_beside_a_missing_compensation():
     @explore(level="basic", families=["rejection"])
     def test(world):

@@ -26,6 +26,7 @@ def with_update_stacks(history: History) -> History:
         return history
     failed_at = min(failures)
     bindings: dict[int, Binding | None] = {}
+    usual_bindings: dict[int, Binding | None] = {}
     usual = _by_field(fault_free)
     for field, updates in _by_field(history).items():
         steps = [call for call in updates if call.started <= failed_at]
@@ -33,12 +34,23 @@ def with_update_stacks(history: History) -> History:
         is_as_usual = Counter(map(_value, updates)) <= Counter(map(_value, usual.get(field, ())))
         if is_set_back and not is_as_usual:
             bindings |= _stacked(steps, updates[len(steps) :])
+        elif is_set_back and steps == updates and _restores_undone_step(fault_free, usual[field]):
+            bindings |= dict.fromkeys(step.index for step in steps)
+            usual_bindings |= dict.fromkeys(step.index for step in usual[field])
     if not bindings:
         return history
-    stacked = history.bare()
-    stacked.events = [_rebound(event, bindings) for event in history.events]
+    if usual_bindings:
+        fault_free = _with_bindings(fault_free, usual_bindings)
+        fault_free.twin = fault_free
+    stacked = _with_bindings(history, bindings)
     stacked.twin = fault_free
     return stacked
+
+
+def _with_bindings(history: History, bindings: dict[int, Binding | None]) -> History:
+    copy = history.bare()
+    copy.events = [_rebound(event, bindings) for event in history.events]
+    return copy
 
 
 def _by_field(history: History) -> dict[tuple[str, str], list[Call]]:
@@ -49,6 +61,20 @@ def _by_field(history: History) -> dict[tuple[str, str], list[Call]]:
             row = str(call.first.args.get(operation.ref or ""))
             updates.setdefault((operation.full, row), []).append(call)
     return updates
+
+
+def _restores_undone_step(fault_free: History, updates: list[Call]) -> bool:
+    """Return whether the last update seems to be an undo, but brings back the value of an undone step.
+
+    No release of a lock does that. If a field goes from A to B, C, A and B, all four updates are steps.
+    """
+    applied = [update for update in updates if update.effects]
+    if not applied or applied[-1].phase is not Phase.UNDO:
+        return False
+    value = _value(applied[-1])
+    steps = [update for update in applied if update.phase is Phase.FORWARD and _value(update) == value]
+    is_original = value == _replaced_values(updates)[applied[0]]
+    return not is_original and all(fault_free.is_undone(step.effects[-1]) for step in steps)
 
 
 def _stacked(steps: list[Call], restores: list[Call]) -> dict[int, Binding | None]:
