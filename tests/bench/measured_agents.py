@@ -1,9 +1,11 @@
 """The support agent of the guide with a real OpenAI client: as a first draft, and behind the runtime."""
 
 import sys
+from contextlib import suppress
 from importlib import import_module
 from unittest.mock import patch
 
+import openai
 from tests.frameworks.api_agents import chat_loop, langchain_agent
 from tests.frameworks.example_agents import EXAMPLES
 
@@ -94,7 +96,8 @@ def behind_runtime(stack):
         nonlocal saga
         errors.clear()
         runtime = Runtime(TOOLS, journal=SqliteJournal(":memory:"), desk=CallableDesk(declared.open_case))
-        with runtime.start("ticket-9104") as saga:
+        # An error would make the caller send its message again, to a journal that has forgotten the first.
+        with suppress(openai.APIError), runtime.start("ticket-9104") as saga:
             run(prompt)
         return saga.ending
 

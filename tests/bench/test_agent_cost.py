@@ -22,4 +22,4 @@ def test_a_default_explore_finds_the_first_problem_early(gives_up):
     figures = agent_cost.explored(chat_loop, gives_up=gives_up)
 
     assert figures["first_problem"] <= agent_cost.FIRST_PROBLEM_RUNS_MAX
-    assert figures["level"] == "basic"
+    assert figures["level"] == "standard"  # basic has only `no-rollback`, which does not stop a search

@@ -22,7 +22,7 @@ def source_of(saga):
     operations = list(dict.fromkeys(step.operation for step in saga.steps))
     forgotten = {"missing-all": operations, "missing-one": [saga.target]}.get(saga.bug, [])
     services = {operation.service for operation in operations}
-    is_async = saga.mode == "async"
+    is_async, is_agent = saga.mode == "async", saga.driver.startswith("agent")
     text = _TEMPLATES.get_template("saga.py.jinja").render(
         **vars(saga),
         expected=saga.expected,
@@ -32,7 +32,8 @@ def source_of(saga):
         services=sorted(services | {"desk"} if saga.ending == "escalate" else services),
         has_updates=any(one.is_update for one in operations),
         has_keys=saga.retry != "none-keyless",
-        is_agent=saga.driver.startswith("agent"),
+        is_agent=is_agent,
+        is_resent=is_agent and saga.level != "basic" and saga.ending.startswith("raise"),
         gives_up=saga.gives_up,
         is_async=is_async,
         a="async " if is_async else "",

@@ -124,6 +124,7 @@ def test_the_careful_saga_is_clean_under_any_pair_of_faults_and_reaches_every_ch
         "forward-after-pivot",  # its pivot comes last
         "one-irreversible-per-step",  # no agent feeds it
         "truthful-to-agent",  # so that nobody is told anything on the way
+        "whole-calls-only",  # and no response of a model is cut off
         "written-ahead",  # it has no recovery
         "recovery-idempotent",
         "nothing-forgotten",
