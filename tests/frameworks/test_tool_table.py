@@ -100,6 +100,15 @@ async def rename_and_say_nothing() -> str:
         return f"Error: {error}"  # the timeout of an async client has no text
 
 
+def rename_and_be_vague() -> str:
+    try:
+        return rename()
+    except httpx.HTTPStatusError:
+        return "Error: rejected"
+    except httpx.HTTPError:
+        return "Error: something unexpected occurred"
+
+
 def create_and_read_more() -> str:
     return send("POST", "/leads", email="kim@acme.test")["payload"]
 
@@ -135,6 +144,7 @@ def problems(scenario):
         # exercised, writes twice, half done, safe to repeat, true after a timeout
         (rename_and_say_why, "yes no no yes yes", []),
         (rename_and_say_nothing, "yes no no yes no", []),
+        (rename_and_be_vague, "yes no no yes -", []),
         (create_once, "yes no no yes no", []),
         (create, "yes no no no no", ["repeated-tool-call"]),
         (create_with_retry, "yes yes no no no", ["duplicate-write", "repeated-tool-call"]),

@@ -8,6 +8,7 @@ from itertools import chain
 from typing import Final
 
 from sagaproof._checks.analysis.agent_steps import said_to_model
+from sagaproof._checks.analysis.escalation_cause import names_timeout
 from sagaproof._machine.explore_new_scripts import call_towards, first_and_last, had_effect
 from sagaproof._machine.session import Session, Violation
 from sagaproof._machine.tool_action import ToolAction
@@ -161,7 +162,7 @@ class _Table:
 
     def _tells_truth(self) -> bool | None:
         """Return whether, after each timeout of a write, the model can tell what may have happened."""
-        answers = []
+        answers: list[bool | None] = []
         for injection, action in self._faulted:
             result = action.result
             if injection.fault not in {"timeout", "lost"} or result is None or not action.failed:
@@ -174,13 +175,18 @@ class _Table:
             elif result.outcome == "failed":
                 answers.append(not any(effect in action.stays for effect in call.effects))
             elif result.is_inferred:
-                # An error that says no more than that of a rejection suggests that nothing was applied.
-                answers.append(
-                    bool(words_of(said_to_model(result).split()) - self._rejection_words(injection))
-                )
+                answers.append(self._describes_timeout(said_to_model(result), injection))
             else:
                 answers.append(True)
-        return all(answers) if answers else None
+        if False in answers:
+            return False
+        return None if not answers or None in answers else True
+
+    def _describes_timeout(self, error: str, timeout: Injection) -> bool | None:
+        """Return whether an error tells of a timeout. Other words may be a warning, or a crashed handler."""
+        if not words_of(error.split()) - self._rejection_words(timeout):
+            return False  # the text of a rejection suggests that nothing was applied
+        return True if names_timeout(error) else None
 
     def _rejection_words(self, timeout: Injection) -> frozenset[str]:
         rejections = (

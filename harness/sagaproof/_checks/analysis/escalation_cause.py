@@ -131,6 +131,11 @@ def is_spoken_of(history: History, failed: Sequence[Call]) -> bool:
     )
 
 
+def names_timeout(text: str) -> bool:
+    """Return whether a text says that a call has timed out."""
+    return any(name in text.lower() for name in _NAMES_OF[Observed.TIMEOUT])
+
+
 def _names(call: Call, request: Responded) -> tuple[str, ...]:
     """Return the words that could describe a failure: the operation, status, code or kind of error."""
     status = "" if request.status is None else str(request.status)
