@@ -282,7 +282,9 @@ def test_a_client_that_follows_a_redirect_gets_the_error_of_the_result_page(stag
     client = FOLLOWING[name]
     with stage(fault) as (url, gate, count):
         if fault == "redirect":
-            with pytest.raises(client.refused, match=r"refused|connection attempts failed") as caught:
+            is_async_httpx = name in {"httpx-async", "httpx2-async"}
+            text = "All connection attempts failed" if is_async_httpx else "refused"
+            with pytest.raises(client.refused, match=text) as caught:
                 client.post(url)
             assert classify(caught.value) == "ambiguous"
         else:
