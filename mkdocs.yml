@@ -118,8 +118,7 @@ nav:
       - Fakes API: api/fakes.md
       - Runtime API: api/runtime.md
   - Project:
-      - Benchmarks: internals/benchmarks.md
-      - Public projects: internals/public-projects.md
+      - Benchmarks: results.md
       - Pruning: internals/pruning.md
       - Changelog: repository/CHANGELOG.md
       - Architecture: repository/ARCHITECTURE.md

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from tests.bench.markdown import PAGE, table_of, with_part
 from tests.bench.provenance import REPO
 
-MANUAL = REPO / "docs" / "internals" / "benchmarks.md"
+MANUAL = REPO / "docs" / "results.md"
 README = REPO / "README.md"
 STRATEGIES = PAGE.with_name("strategies.md")
 

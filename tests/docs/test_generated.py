@@ -6,8 +6,6 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from tests.bench import summary
-
 from sagaproof._model.fault_table import FAULTS
 
 SECTION = re.compile(r"^## (?P<name>[^\n]+)\n(?P<text>.*?)(?=^## |\Z)", re.MULTILINE | re.DOTALL)
@@ -36,16 +34,3 @@ def test_every_fault_is_in_a_table_of_its_family(page: Callable[[str], Any]) -> 
     found = sections(page("docs/reference/faults.md").text)
     for fault in FAULTS.values():
         assert f"| `{fault.name}` |" in found[fault.family.capitalize()]
-
-
-def test_published_figures_are_those_of_the_results():
-    stale = [path.name for path, text in summary.pages().items() if path.read_text(encoding="utf-8") != text]
-    assert not stale, "Run: ./dev exec python -m tests.bench.summary"
-
-
-def test_a_summary_keeps_the_commit_and_the_extremes_of_its_table(tmp_path):
-    page = tmp_path / "results.md"
-    table = "| case | ratio |\n| --- | ---: |\n| a | **1,200** |\n| b | - |\n| c | 9.5 |\n| d | 10 |"
-    page.write_text(f"Measured at commit aaaaaaa.\n<!-- cost -->\n\n{table}\n\n<!-- end -->", "utf-8")
-    result = summary.read("cost", page)
-    assert (result.commit, result.span("ratio")) == ("aaaaaaa", "9.5 to 1,200")

@@ -1,4 +1,4 @@
-"""The formula in docs/internals/benchmarks.md matches the plans that campaigns count."""
+"""The formula in docs/results.md matches the plans that campaigns count."""
 
 from __future__ import annotations
 
