@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests import small_shop
 from tests.messages import assert_message, raises_message
 
 from sagaproof import stores
@@ -30,6 +31,8 @@ from sagaproof.stores import Store
 
 Body = Callable[[Any], Any]
 Run = Callable[..., History]
+
+shop = small_shop.shop
 
 
 @pytest.fixture

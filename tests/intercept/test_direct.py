@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tests import small_shop
 from tests.messages import raises_message
 
 from sagaproof._intercept.direct import ToolError
@@ -20,6 +21,8 @@ from sagaproof._model.point import Phase
 from sagaproof.errors import UsageError
 
 Under = Callable[..., WorldHandle]
+
+shop, bank, world, under = small_shop.shop, small_shop.bank, small_shop.world, small_shop.under
 
 
 def calls(world: WorldHandle) -> list[Called]:

@@ -1,7 +1,7 @@
 """`idempotent=False` makes `world.tool` ignore keys, so it cannot be combined with a named key."""
 
 import pytest
-from tests.harness.intercept.test_tools import run
+from tests.intercept.test_tools import run
 
 from sagaproof.errors import UsageError
 
