@@ -1,64 +1,66 @@
-"""`./dev bench`: run all benchmarks in one process and print the figures."""
-
-from __future__ import annotations
+"""`./dev bench`: measure the published figures, store them, and update the pages that show them."""
 
 import argparse
-import json
-from functools import partial
-from pathlib import Path
+import traceback
+from concurrent.futures import ProcessPoolExecutor
+from multiprocessing import get_context
+from time import monotonic
 
-from tests.bench import crashes, floor, kill_cost, memory, ours, plugin, recovery, runtime, two_workers
-from tests.bench.figures import figures, table, with_table
-from tests.bench.markdown import PAGE
-from tests.bench.plain_respx import plain_respx
-from tests.bench.provenance import stamp
-from tests.bench.rounds import Benchmark, measure
-
-RESULTS = Path(__file__).parent / "results" / "bench.json"
+from tests.bench import page, results, sections
+from tests.bench.progress import minutes, say
+from tests.bench.provenance import hardware, measured_commit
+from tests.bench.sections import SECTIONS, TABLES
 
 
-def measure_all(*, rounds, runs, steps):
-    """Return seconds or megabytes by name. The first three need an idle machine."""
-    interleaved = (
-        Benchmark("floor", floor.floor, runs),
-        Benchmark("ours", ours.over_httpx, runs),
-        Benchmark("direct", ours.direct, runs * 4),
-        *(Benchmark(f"respx_{routes}", plain_respx(routes), runs) for routes in (4, 20, 60)),
-        Benchmark("bare_tool", runtime.bare_tool, runs * 20),
-        Benchmark("runtime_memory", runtime.in_memory, runs * 4),
-        Benchmark("runtime_file", runtime.on_file, runs, waits=True),
-        Benchmark("run_plain", crashes.plain, runs * 2),
-        Benchmark("run_crashed", crashes.simulated, runs * 2),
-        Benchmark("recover", partial(recovery.recover, runs * 4), 1, rounds_max=3, waits=True),
-        Benchmark("commits", partial(recovery.commits, runs * 4), 1, rounds_max=3, waits=True),
+def main(arguments):
+    tables = "; ".join(f"{table} is {', '.join(names)}" for table, names in TABLES.items() if len(names) > 1)
+    known = f"The sections are {', '.join(SECTIONS)}. The name of a table selects several: {tables}."
+    parser = argparse.ArgumentParser(
+        prog="./dev bench",
+        description="Measure the published figures, and update docs/results.md and README.md. "
+        "All of them take about half an hour on two idle cores. Needs Linux, and an index for the peers.",
+        epilog=known,
     )
-    return {
-        **kill_cost.in_fresh_process(rounds),
-        **plugin.sessions(rounds * 3),
-        **two_workers.one_and_two(steps, min(3, rounds)),
-        **measure(interleaved, rounds),
-        "recover_mb": recovery.peak_mb(runs * 60),
-        "campaign_mb": memory.campaign_mb(runs * 100 // 3),
-    }
+    parser.add_argument("names", nargs="*", metavar="SECTION", help="measure only these (default: all)")
+    parser.add_argument("--pages", action="store_true", help="only update the pages from the stored results")
+    options = parser.parse_args(arguments)
+    for name in options.names:
+        if name not in SECTIONS and name not in TABLES:
+            parser.error(f"there is no section {name!r}. {known}")
+    if options.pages and options.names:
+        parser.error("--pages measures nothing, so it takes no section")
+
+    page.write(results.load())  # first, so that a page without its markers fails before the long wait
+    if options.pages:
+        return 0
+    chosen = dict.fromkeys(one for name in options.names or SECTIONS for one in TABLES.get(name, [name]))
+    failed = [section for section in chosen if not update(section)]
+    if failed:
+        say(f"failed, and kept their earlier results: {', '.join(failed)}")
+        say(f"to repeat them: ./dev bench {' '.join(failed)}")
+        return 1
+    say("docs/results.md and README.md are up to date")
+    return 0
 
 
-def main():
-    parser = argparse.ArgumentParser(prog="./dev bench", description="The benchmarks of sagaproof.")
-    parser.add_argument("--json", action="store_true", help="print one JSON object, nothing else")
-    parser.add_argument("--quick", action="store_true", help="one short round: shows that all of it runs")
-    parser.add_argument("--keep", action="store_true", help="store the figures and update the results page")
-    options = parser.parse_args()
-    effort = (
-        {"rounds": 1, "runs": 20, "steps": 2} if options.quick else {"rounds": 9, "runs": 150, "steps": 4}
-    )
-    found = figures(measure_all(**effort))
-    text = json.dumps(found, indent=2)
-    if options.keep:
-        RESULTS.write_text(text + "\n", encoding="utf-8")
-        PAGE.write_text(with_table(PAGE.read_text(encoding="utf-8"), found), encoding="utf-8")
-        stamp(PAGE, "bench")
-    print(text if options.json else table(found))
+def update(section):
+    """Measure and publish a section. Return whether that succeeded."""
+    say(f"{section}: started")
+    began, commit = monotonic(), measured_commit()
+    try:
+        figures = in_fresh_process(section)
+    except Exception:  # noqa: BLE001  # the other sections are still worth measuring
+        traceback.print_exc()
+        return False
+    results.store(section, {"commit": commit, "hardware": hardware(), "figures": figures})
+    page.write(results.load())
+    say(f"{section}: done in {minutes(monotonic() - began)}")
+    for row in sections.module_of(section).rows(figures):
+        print(f"    {' | '.join(row)}", flush=True)
+    return True
 
 
-if __name__ == "__main__":
-    main()
+def in_fresh_process(section):
+    """The heap and the imports of an earlier section would slow down garbage collections and forks."""
+    with ProcessPoolExecutor(1, mp_context=get_context("spawn")) as pool:
+        return pool.submit(sections.measure, section).result()

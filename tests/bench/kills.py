@@ -1,8 +1,5 @@
 """Real SIGKILLs and power losses at every durable boundary of the runtime: nothing is lost or done twice.
 
-`./dev exec python tests/bench/kills.py [N]` kills N processes (1,000), switches the power off as often, and
-prints where, how often, what one costs, and what was wrong after it.
-
 A boundary is a place at which a process of a saga can die with something of it kept: before or after a write
 into the journal, before, after or during a call, of each kind of step, phase and process (the first one, or
 one that recovers from a crash). Each of the first process is tried once; then the recoveries are killed, and
@@ -12,32 +9,25 @@ disk in memory, which keeps a random part of what was not synced.
 
 from __future__ import annotations
 
-import sys
-import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import NamedTuple
 
-ROOT = Path(__file__).resolve().parents[2]
-if __name__ == "__main__":
-    sys.path.insert(0, str(ROOT))
+from tests.bench.progress import say
+from tests.saga.power.losses import lose
 
-from tests.bench import kill_cost  # noqa: E402
-from tests.saga.power.losses import lose  # noqa: E402
-
-from sagaproof._api.registry import scenario  # noqa: E402
-from sagaproof._api.subjects import subject_of_scenario  # noqa: E402
-from sagaproof._checks.protocol import RunCheck, State  # noqa: E402
-from sagaproof._model.event import Called, StoreWrite  # noqa: E402
-from sagaproof._model.history import History  # noqa: E402
-from sagaproof._model.plan import ALL, EMPTY, Injection, Plan  # noqa: E402
-from sagaproof._run.runner import Runner  # noqa: E402
-from sagaproof._search.candidates import Candidates  # noqa: E402
-from sagaproof._search.results import is_crash  # noqa: E402
-from sagaproof._search.settings import Settings  # noqa: E402
-from sagaproof._search.subject import Subject, runner_of  # noqa: E402
+from sagaproof._api.registry import scenario
+from sagaproof._api.subjects import subject_of_scenario
+from sagaproof._checks.protocol import RunCheck, State
+from sagaproof._model.event import Called, StoreWrite
+from sagaproof._model.history import History
+from sagaproof._model.plan import ALL, EMPTY, Injection, Plan
+from sagaproof._run.runner import Runner
+from sagaproof._search.candidates import Candidates
+from sagaproof._search.results import is_crash
+from sagaproof._search.settings import Settings
+from sagaproof._search.subject import Subject, runner_of
 
 SCENARIOS = ("credit-runtime", "order-runtime", "reply-runtime", "goodwill-parallel", "goodwill-decided")
 KILLS_MAX = 3
@@ -125,45 +115,17 @@ def _violated(subject: Subject, history: History, name: str) -> list[str]:
     return [f"{slug}: {where}" for slug, verdict in judged.items() if verdict.state is State.VIOLATED]
 
 
-def _table(tally: Tally) -> Iterator[str]:
-    """How often it was killed where, and how many of these processes were recovering."""
-    yield f"{'before':>7}{'after':>7}{'during':>7}{'recovering':>12}  at"
-    places: dict[str, Counter[str]] = {}
-    for at, times in tally.at.items():
-        place = f"{at.operation} ({at.record or at.phase})"
-        places.setdefault(place, Counter())[at.fault] += times
-        places[place]["recovering"] += times * (at.process > 1)
-    for place, count in sorted(places.items()):
-        before, after, during = (count[f"crash-{when}"] for when in ("before", "after", "late"))
-        yield f"{before:7}{after:7}{during:7}{count['recovering']:12}  {place}"
+def measure(times=1000, names=SCENARIOS):
+    killed = kill(times, names)
+    say(f"  {killed.kills:,} kills")
+    losses = lose(times)
+    return {
+        "kills": {"times": killed.kills, "violations": killed.findings},
+        "power losses": {"times": losses.after.total(), "violations": losses.findings},
+    }
 
 
-def _cost() -> str:
-    """What a process costs that is killed, beside one that does nothing."""
-    taken = kill_cost.in_fresh_process(rounds=9)
-    killed, bare = taken["kill"] * 1e3, taken["bare_kill"] * 1e3
-    return f"a kill in a crash loop takes {killed:.1f} ms; a bare fork, SIGKILL and wait {bare:.1f} ms"
-
-
-def main() -> int:
-    wanted = int(sys.argv[1]) if len(sys.argv) > 1 else 1000
-    began = time.perf_counter()
-    tally = kill(wanted)
-    took = time.perf_counter() - began
-    print(
-        f"{tally.kills} processes killed in {tally.runs} runs, at {len(tally.at)} boundaries, in {took:.0f} s"
-    )
-    print(_cost(), *_table(tally), sep="\n")
-    losses = lose(wanted)
-    print(f"\n{losses.after.total()} power losses, after each of {len({n for n, _ in losses.after})} records")
-    last: Counter[str] = Counter()
-    for (_, kind), times in losses.after.items():
-        last[kind] += times
-    print(*(f"{times:7}  {kind}" for kind, times in sorted(last.items())), sep="\n")
-    findings = [*tally.findings, *losses.findings]
-    print(f"\nfindings: {len(findings)}", *findings, sep="\n")
-    return 1 if findings else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+def rows(figures):
+    return [
+        (f"{one['times']:,} {name}", f"{len(one['violations'])} violations") for name, one in figures.items()
+    ]

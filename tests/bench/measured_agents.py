@@ -6,16 +6,13 @@ from importlib import import_module
 from unittest.mock import patch
 
 import openai
-from tests.frameworks.api_agents import chat_loop, langchain_agent
 from tests.frameworks.example_agents import EXAMPLES
 
-from sagaproof import Script, ToolCall, agents, explore
 from sagaproof.saga import CallableDesk, Runtime, SqliteJournal
 
 with patch.object(sys, "path", [str(EXAMPLES), *sys.path]):
     api, declared = import_module("support_api"), import_module("support_tools")
 
-STACKS = {"`openai` loop": chat_loop, "LangChain": langchain_agent}
 TOOLS = [declared.read_order, declared.issue_credit, declared.set_status, declared.reply]
 
 
@@ -48,32 +45,6 @@ def functions(call):
 
 def first_draft(stack):
     return stack(functions(lambda tool, args: getattr(api, tool)(**args)))
-
-
-def on_four_services(stack, *, gives_up):
-    """Return an explored test of a first draft that also posts its credit to the ledger."""
-
-    def book(amount: int):
-        """Post a credit to the ledger."""
-        transfer = {"debit": "goodwill", "credit": "cash", "amount": amount}
-        return api.send("POST", "https://ledger.test/transfers", transfer)
-
-    entry = stack([*functions(lambda tool, args: getattr(api, tool)(**args)), book])
-    calls = (
-        ToolCall("read_order", {"order": "4921"}),
-        ToolCall("issue_credit", {"customer": "cus_7", "amount": 2000}),
-        ToolCall("book", {"amount": 2000}),
-        ToolCall("set_status", {"ticket": "9104", "status": "solved"}),
-        ToolCall("reply", {"to": "ada@example.com", "text": "Sorry."}),
-    )
-
-    @explore(agent=agents.model_api(entry), scripts=[Script("credit", calls, is_cut=gives_up)])
-    def test(world):
-        set_up(world)
-        world.ledger.add_account("goodwill", kind="expense")
-        world.ledger.add_account("cash")
-
-    return test
 
 
 def behind_runtime(stack):

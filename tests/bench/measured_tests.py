@@ -1,9 +1,7 @@
 """The tests that `tests.bench.existing_tests` times, each run plainly and explored in one pytest session."""
 
-import gc
 import json
 import os
-import resource
 import sqlite3
 import ssl
 import time
@@ -19,14 +17,12 @@ import requests
 import responses
 import sqlalchemy
 from sqlalchemy.orm import Session
-from tests.bench.databases import CONFIRM, RESERVE, create_store
 from tests.intercept.support import Shop, serving
 
 from sagaproof import database, explore, observed, write
 
 URL = "https://shop.test"
 ROUNDS = int(os.environ.get("BENCH_ROUNDS", "1"))
-MEMORY_RUNS = int(os.environ.get("BENCH_MEMORY_RUNS", "100"))
 PLAIN_RUNS = 16
 WRITES = [write("POST /holds", ref="data.id", undo="DELETE /holds/{id}"), write("POST /parcels")]
 SHOP = observed(URL, writes=WRITES)
@@ -34,6 +30,8 @@ SHOP = observed(URL, writes=WRITES)
 WHOLE_RUNS = {"level": "strict", "durations": ["once"], "families": ["clock", "slow"], "runs": PLAIN_RUNS}
 SSL_CONTEXT = ssl.create_default_context()  # shared, because only explored runs would have it cached
 HOLD = {"data": {"id": "h1"}}
+RESERVE = ("UPDATE products SET stock = stock - 1 WHERE id = 1", "INSERT INTO orders VALUES (7, 'open')")
+CONFIRM = "UPDATE orders SET status = 'paid' WHERE id = 7"
 
 app = fastapi.FastAPI()
 samples = []
@@ -103,9 +101,17 @@ def on_object(round_):  # noqa: ARG001
     assert order(Stock().post)["id"] == "/parcels"
 
 
+def create_store(path):
+    with closing(sqlite3.connect(path)) as connection, connection:
+        connection.execute("CREATE TABLE products (id INTEGER PRIMARY KEY, name TEXT, stock INTEGER)")
+        connection.execute("CREATE TABLE orders (id INTEGER PRIMARY KEY, status TEXT)")
+        rows = ((number, f"product {number}") for number in range(1, 11))
+        connection.executemany("INSERT INTO products VALUES (?, ?, 5)", rows)
+
+
 @pytest.fixture
 def db_file(tmp_path):
-    create_store(tmp_path / "db", products=10)
+    create_store(tmp_path / "db")
     return tmp_path / "db"
 
 
@@ -156,7 +162,7 @@ def on_sqlalchemy(respx_mock, engine, round_):  # noqa: ARG001
 @pytest.fixture(scope="module")
 def shared_engine(tmp_path_factory):
     path = tmp_path_factory.mktemp("store") / "db"
-    create_store(path, products=10)
+    create_store(path)
     engine = sqlalchemy.create_engine(f"sqlite:///{path}")
     yield engine
     engine.dispose()
@@ -211,36 +217,3 @@ test_sqlalchemy_plain, test_sqlalchemy_explored = plain_and_explored(
     on_sqlalchemy, stored_order, SHOP, database(fixture="engine")
 )
 test_session_plain, test_session_explored = plain_and_explored(on_session, stored_order, SHOP, database())
-
-
-def persistent(post):
-    """Five writes, each tried three times, so that there are many plans."""
-    for sku in "abcde":
-        for _ in range(3):
-            try:
-                post("/holds", {"sku": sku})["data"]
-                break
-            except (httpx.HTTPError, ValueError, KeyError):
-                pass
-
-
-@pytest.mark.parametrize("round_", [0])
-@explore(
-    saga=persistent,
-    systems=[observed(URL, writes=WRITES[:1])],
-    level="strict",
-    durations=["once"],
-    faults=3,
-    runs=MEMORY_RUNS,
-)
-def test_memory(respx_mock, tmp_path, monkeypatch, round_):  # noqa: ARG001
-    samples.pop()
-    test_memory.runs = getattr(test_memory, "runs", 0) + 1
-    if test_memory.runs % (MEMORY_RUNS // 10) == 0:
-        gc.collect()
-        pages = int(Path("/proc/self/statm").read_text(encoding="ascii").split()[1])
-        samples.append(("memory", test_memory.runs, pages * resource.getpagesize() / 2**20))
-    monkeypatch.chdir(tmp_path)
-    respx_mock.post(f"{URL}/holds").respond(201, json=HOLD)
-    with httpx.Client(verify=SSL_CONTEXT, trust_env=False) as http:
-        persistent(by(http))

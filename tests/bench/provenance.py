@@ -1,11 +1,13 @@
-"""Name the measured commit in the line above a published table."""
+"""The commit and the hardware of a measurement."""
 
+import os
+import platform
 import re
 import subprocess
 from pathlib import Path
 
 REPO = Path(__file__).parents[2]
-MEASURED_FOLDERS = ("harness", "fake_systems", "scenarios")
+MEASURED_CODE = ("harness", "fake_systems", "scenarios", "tests/bench/*.py")
 
 
 def measured_commit(repo=REPO):
@@ -17,32 +19,13 @@ def measured_commit(repo=REPO):
         ).stdout
 
     commit = git("rev-parse", "--short=7", "HEAD").strip()
-    if git("status", "--porcelain", "--", *MEASURED_FOLDERS):
+    if git("status", "--porcelain", "--", *MEASURED_CODE):
         return f"{commit} (modified)"
     return commit
 
 
-def with_commit(page, parts, commit, *, partly=False):
-    """Return the page with "Measured at commit ..." above each `<!-- part -->`.
-
-    If a table was only `partly` measured again, its other rows are older, so the earlier commits stay.
-    """
-    for part in parts:
-        marker = f"<!-- {part} -->\n"
-        found = re.search(rf"(?:^Measured at commits? (.*)\.\n)?{re.escape(marker)}", page, re.MULTILINE)
-        if found is None:
-            raise LookupError(f"the page has no part {marker.strip()}")
-        commits = found[1].split(", ") if partly and found[1] else []
-        if commit not in commits:
-            commits.append(commit)
-        noun = "commit" if len(commits) == 1 else "commits"
-        page = (
-            f"{page[: found.start()]}Measured at {noun} {', '.join(commits)}.\n{marker}{page[found.end() :]}"
-        )
-    return page
-
-
-def stamp(path, *parts, partly=False):
-    """Record in a Markdown file that these parts have just been measured."""
-    page = with_commit(path.read_text(encoding="utf-8"), parts, measured_commit(), partly=partly)
-    path.write_text(page, encoding="utf-8")
+def hardware():
+    named = re.search(r"^model name\s*: (.+)$", Path("/proc/cpuinfo").read_text("utf-8"), re.MULTILINE)
+    processor = named[1].replace("(R)", "").replace("(TM)", "") if named else platform.machine()
+    python = f"{platform.python_implementation()} {platform.python_version()}"
+    return f"{python} and {len(os.sched_getaffinity(0))} cores ({processor})"

@@ -2,19 +2,15 @@
 
 from __future__ import annotations
 
-import json
-import subprocess
-import sys
-from collections.abc import Mapping, Sequence
-from pathlib import Path
+from collections.abc import Mapping
 from typing import Any
 
 import pytest
-from tests.bench.peers import first, phases, services
-from tests.bench.peers.compare import REPO, SCRIPTS, measured, requirements
-from tests.bench.peers.page import filled
+from tests.bench.peers import compare, services
+from tests.bench.peers.environments import OURS, SCRIPTS, name_of, requirements, search
 from tests.bench.peers.toy import BUGS, Saga, drive
 from tests.bench.peers.with_sagaproof import explored
+from tests.bench.provenance import REPO
 
 from sagaproof._search.settings import Settings
 
@@ -89,64 +85,34 @@ def _wrong_after(saga: type[Saga], *requests: Mapping[str, str]) -> str:
     return services.wrong(claims[-1])
 
 
-@pytest.mark.parametrize(
-    ("failing", "said"),
-    [
-        ("pip", "it cannot be installed: ERROR: No matching distribution found for ordeal==9"),
-        ("tests.bench.peers.with_ordeal", "it cannot be run: ImportError: no ordeal"),
-    ],
-)
-def test_a_peer_that_cannot_be_tried_is_named_on_the_page_with_the_reason(failing, said, tmp_path):
-    def run(command: Sequence[str]) -> subprocess.CompletedProcess[str]:
-        stderr = f"Traceback\n{said.partition(': ')[2]}\n"
-        return subprocess.CompletedProcess(command, int(failing in command), "{}", stderr)
-
-    told = measured("ordeal==9", run, tmp_path)
-    page = filled("<!-- peers: verdicts -->\n<!-- end -->", {"ordeal==9": told})
-
-    assert told == {"problem": said}
-    assert f"`ordeal==9`: {said}." in page
-
-
 def test_each_peer_has_a_script_and_is_not_in_the_environment_of_the_tests() -> None:
-    assert {requirement.partition("==")[0] for requirement in requirements()} == {*SCRIPTS}
-    lock = Path(__file__).parents[2] / "requirements.lock"
-    assert not [name for name in SCRIPTS if f"\n{name}==" in lock.read_text(encoding="utf-8")]
+    peers = set(map(name_of, requirements()))
+    lock = (REPO / "requirements.lock").read_text(encoding="utf-8")
+
+    assert peers == SCRIPTS.keys() - {OURS}
+    assert [name for name in peers if f"\n{name}==" in lock] == []
+
+
+def test_a_search_that_crashes_is_an_error_and_not_a_miss(tmp_path):
+    with pytest.raises(RuntimeError, match="KeyError: 'no-such-saga'"):
+        search(tmp_path, (OURS, "no-such-saga", "basic"))
 
 
 def test_a_seed_that_misses_counts_as_slow_and_the_ratio_uses_the_lowest_level():
-    def verdicts():
-        return {"problem": "", "bugs": {bug: {"found": bug == "swallows"} for bug in BUGS}}
-
-    cpu = {
-        "sagaproof": {"standard": 0.008, "strict": 0.1},
-        "often==1": {"0": 0.001, "1": 0.004},
-        "seldom==1": {"0": 0.001},
+    seconds = {
+        (OURS, "swallows", "standard"): 8,
+        (OURS, "swallows", "strict"): 100,
+        ("faultbench==1", "swallows", "0"): 1,
+        ("faultbench==1", "swallows", "1"): 4,
+        ("ordeal==1", "swallows", "0"): 1,
     }
 
-    def search(tool, _bug, variant):
-        return {"cpu": cpu[tool][variant], "runs": 7} if variant in cpu[tool] else None
+    def run(job):
+        return {"cpu": seconds[job], "wall": seconds[job] + 1}
 
-    found = first.measured({tool: verdicts() for tool in cpu}, search, range(3))
-
-    assert first.table(found, "cpu").splitlines()[2:] == [
-        "| `swallows` | standard | 8.0 (7) | 100.0 (7) | 4.0 (7) | 2.00 |"
-    ]
-
-
-def test_every_phase_of_the_first_problem_is_timed():
-    command = [sys.executable, "-m", phases.__name__, "new-key-each-try", "basic"]
-    done = subprocess.run(command, cwd=REPO, check=True, capture_output=True, text=True)
-
-    assert json.loads(done.stdout).keys() >= {label for label, _, _ in phases.PHASES}
-
-
-def test_sagaproof_stops_at_its_first_problem():
-    command = [sys.executable, "-m", "tests.bench.peers.with_sagaproof", "new-key-each-try", "basic"]
-    done = subprocess.run(command, cwd=REPO, check=True, capture_output=True, text=True)
-
-    complete = explored(BUGS["new-key-each-try"].saga, Settings(level="basic"))
-    assert 1 < json.loads(done.stdout)["runs"] < complete.runs
+    assert compare.time_ratios("swallows", list(seconds), 3, run) == {"cpu": 8 / 4, "wall": 9 / 5}
+    del seconds["faultbench==1", "swallows", "1"]
+    assert compare.time_ratios("swallows", list(seconds), 3, run) is None
 
 
 @pytest.mark.parametrize("level", ["basic", "standard"])

@@ -1,6 +1,6 @@
 """The runtime is killed in earnest at its durable boundaries, and nothing is lost or done twice.
 
-A thousand of them, and as many power losses: `./dev exec python tests/bench/kills.py`.
+A thousand of them, and as many power losses: `./dev bench kills`.
 """
 
 from __future__ import annotations

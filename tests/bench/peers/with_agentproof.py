@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from itertools import count
 from typing import Any, Final
 
 from agentproof import AgentTest, World, invariant
@@ -21,7 +20,7 @@ from agentproof.mutations import (
     ToolTimeout,
 )
 from tests.bench.peers import services
-from tests.bench.peers.found import Complaint, Found, main
+from tests.bench.peers.found import Complaint, main
 from tests.bench.peers.toy import BUGS, TOOLS, Saga
 
 _EVERY: Final[Sequence[tuple[type[Mutation], Mapping[str, Any]]]] = (
@@ -59,9 +58,8 @@ def _mutations() -> list[Mutation]:
     return [*on_tools, DuplicateUserRequest()]
 
 
-def _suite(saga: type[Saga], *, stops: bool = False) -> AgentTest:
-    """The tool has no option to stop at the first failure, so with `stops` the invariant does."""
-    runs = count(1)
+def _suite(saga: type[Saga]) -> AgentTest:
+    """The tool has no option to stop at the first failure, so the invariant does."""
 
     async def agent(_request: str, tools: Any) -> str:
         claim = await saga(Outside(tools)).handle()
@@ -82,35 +80,19 @@ def _suite(saga: type[Saga], *, stops: bool = False) -> AgentTest:
 
     @invariant  # type: ignore[untyped-decorator]  # it is not in the environment
     def as_it_says(_world: World) -> None:
-        problem = services.wrong(services.world.claims[-1])
-        number = next(runs)
-        if problem and stops:
-            raise Complaint(number)
-        assert not problem, problem
+        if services.wrong(services.world.claims[-1]):
+            raise Complaint
 
     suite = AgentTest(agent=agent, mutations=_mutations(), invariants=[as_it_says])
     suite.scenario(scenario)
     return suite
 
 
-def _found(bug: str) -> Found:
+def _search(bug: str, _seed: str) -> None:
     results = asyncio.run(_suite(BUGS[bug].saga).run(store_artifacts=False)).results
-    unexpected = {r.status for r in results} - {"PASS", "INVARIANT_FAILURE", "BASELINE_FAILURE"}
-    assert not unexpected, [(r.mutation, r.error_message) for r in results if r.status in unexpected]
-    shown = [n for n, r in enumerate(results, start=1) if r.status != "PASS"]
-    found = Found()
-    if shown:
-        mutation = results[shown[0] - 1].mutation
-        where = f" of {mutation.target}" if mutation and mutation.target else ""
-        found.add(len(results), shown[0], f"{mutation.type if mutation else 'no mutation'}{where}")
-    else:
-        found.add(len(results))
-    return found
-
-
-def _first(bug: str, _seed: str) -> None:
-    asyncio.run(_suite(BUGS[bug].saga, stops=True).run(store_artifacts=False))
+    unexpected = [(result.mutation, result.error_message) for result in results if result.status != "PASS"]
+    assert not unexpected, unexpected
 
 
 if __name__ == "__main__":
-    main(_found, _first)
+    main(_search)

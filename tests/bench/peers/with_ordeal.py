@@ -11,10 +11,10 @@ from typing import Any, ClassVar
 
 from hypothesis import HealthCheck, Phase, seed, settings
 from hypothesis.stateful import run_state_machine_as_test
-from ordeal import ChaosTest, always, rule
+from ordeal import ChaosTest, rule
 from ordeal.faults import Fault, PatchFault, io, network, timing
 from tests.bench.peers import services
-from tests.bench.peers.found import EXAMPLES, SEEDS, Complaint, Found, main
+from tests.bench.peers.found import EXAMPLES, Complaint, main
 from tests.bench.peers.toy import BUGS, TOOLS, Saga, drive
 
 
@@ -48,29 +48,22 @@ def _faults() -> list[Fault]:
     ]
 
 
-def _machine(saga: type[Saga], shown: list[tuple[int, str]], *, stops: bool = False) -> type[ChaosTest]:
+def _machine(saga: type[Saga]) -> type[ChaosTest]:
     class Machine(ChaosTest):  # type: ignore[misc]  # it is not in the environment
         """One example: faults come and go, and the request is made, perhaps again."""
 
         faults: ClassVar[list[Fault]] = _faults()
         swarm: ClassVar[bool] = True
-        runs: ClassVar[int] = 0
 
         def __init__(self) -> None:
             services.reset()
-            Machine.runs += 1
             super().__init__()
 
         @rule()  # type: ignore[untyped-decorator]  # as above
         def request(self) -> None:
             """Handle it, and look whether the world is as it says."""
-            problem = services.wrong(drive(saga(services.Outside()).handle()))
-            if problem and stops:
-                raise Complaint(Machine.runs)
-            if problem and not shown:
-                active = [fault.name for fault in self._faults if fault.active]
-                shown.append((Machine.runs, ", ".join(active) or "asked twice"))
-            always(not problem, "the world is as the saga says")
+            if services.wrong(drive(saga(services.Outside()).handle())):
+                raise Complaint
 
         def teardown(self) -> None:
             """End all faults; two on one function leave one of them in its place."""
@@ -80,7 +73,7 @@ def _machine(saga: type[Saga], shown: list[tuple[int, str]], *, stops: bool = Fa
     return Machine
 
 
-def _search(machine: type[ChaosTest], number: int) -> None:
+def _search(bug: str, number: str) -> None:
     how = settings(
         max_examples=EXAMPLES,
         phases=[Phase.generate],
@@ -89,26 +82,8 @@ def _search(machine: type[ChaosTest], number: int) -> None:
         suppress_health_check=[*HealthCheck],
         report_multiple_bugs=False,
     )
-    run_state_machine_as_test(seed(number)(machine), settings=how)
-
-
-def _found(bug: str) -> Found:
-    found = Found()
-    for number in SEEDS:
-        shown: list[tuple[int, str]] = []
-        machine = _machine(BUGS[bug].saga, shown)
-        try:
-            _search(machine, number)
-        except AssertionError:
-            found.add(machine.runs, *shown[0])
-        else:
-            found.add(machine.runs)
-    return found
-
-
-def _first(bug: str, number: str) -> None:
-    _search(_machine(BUGS[bug].saga, [], stops=True), int(number))
+    run_state_machine_as_test(seed(int(number))(_machine(BUGS[bug].saga)), settings=how)
 
 
 if __name__ == "__main__":
-    main(_found, _first)
+    main(_search)

@@ -1,4 +1,4 @@
-"""sagaproof on the toy sagas: every plan with up to two faults, judged by the bundled checks alone."""
+"""sagaproof on the toy sagas: the plans of a level, judged by the bundled checks alone."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from tests.bench.peers.found import Complaint, Found, main
+from tests.bench.peers.found import Complaint, main
 from tests.bench.peers.toy import BUGS, Saga, drive
 
 from sagaproof._api.registry import systems
@@ -75,24 +75,12 @@ def explored(saga: type[Saga], settings: Settings) -> Campaign:
     return explore(Subject(saga.__name__, driver, systems(_SYSTEMS), checks()), settings)
 
 
-def _found(bug: str) -> Found:
-    campaign = explored(BUGS[bug].saga, Settings(faults=2))
-    assert not campaign.errors, campaign.errors
-    result = Found()
-    shown = min(campaign.findings, key=lambda finding: (len(finding.plan), finding.check), default=None)
-    if shown is None:
-        result.add(campaign.runs)
-    else:
-        result.add(campaign.runs, 1, f"{shown.plan}: {shown.check}")
-    return result
-
-
-def _first(bug: str, level: str) -> None:
+def _search(bug: str, level: str) -> None:
     campaign = explored(BUGS[bug].saga, Settings(level=level, fail_fast=True))
     assert not campaign.errors, campaign.errors
     if campaign.findings:
-        raise Complaint(campaign.runs)
+        raise Complaint
 
 
 if __name__ == "__main__":
-    main(_found, _first)
+    main(_search)

@@ -1,10 +1,10 @@
-"""The formula in docs/results.md matches the plans that campaigns count."""
+"""The formula for the number of plans matches the plans that campaigns count."""
 
 from __future__ import annotations
 
 import pytest
-from tests.bench.formula import about, plans
 from tests.bench.steps import Shape, settings, subject
+from tests.harness.search.formula import about, plans
 
 from sagaproof._search.explorer import explore
 

@@ -1,4 +1,4 @@
-"""How many plans there are for the saga in `steps`, on paper.
+"""How many plans there are for the saga in `tests.bench.steps`, on paper.
 
 A plan with k faults is counted by x to the power of k. With f faults at each try of a call and r retries,
 
