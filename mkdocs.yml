@@ -18,7 +18,6 @@ extra_css: [site.css]
 hooks: [tests/docs/site_hooks.py]
 exclude_docs: /examples/
 not_in_nav: |
-  /reference/checks/
   /repository/
 
 validation:
@@ -60,66 +59,45 @@ plugins:
             show_source: false
 
 nav:
-  - The path:
+  - Getting started:
       - Overview: README.md
       - Tutorial: tutorial.md
-      - 1. Audit a repository: reference/audit.md
-      - The audit's rules: reference/rules.md
-      - The failure table: reference/failure-table.md
-      - 2. Keep a test: guides/existing-tests.md
-      - 3. Fix a problem: reference/problems.md
-      - 4. Raise the level: guides/levels.md
-      - 'For agents: the machine': guides/frameworks.md
+      - Test an agent: guides/agents.md
+      - Audit a test suite: guides/audit.md
+      - Keep a problem as a test: guides/existing-tests.md
       - Concepts: concepts.md
-      - Run in CI: guides/ci.md
-  - Services:
-      - Describe a service: guides/services.md
-      - Stripe, HubSpot and SMTP: guides/dialects.md
+  - Guides:
+      - Levels: guides/levels.md
+      - Coverage and CI: guides/ci.md
+      - Describe your services: guides/services.md
       - Any REST service: guides/rest.md
       - Your own database: guides/databases.md
-      - Write a fake: guides/custom-fakes.md
-  - Special cases:
-      - Redelivery and races: guides/concurrency.md
       - Crashes: guides/crashes.md
-      - Events and webhooks: guides/events.md
-      - Temporal workflows: guides/temporal.md
-      - DBOS workflows: guides/engines.md
-      - Dispatchers and scripts: guides/agents.md
-      - Custom checks: guides/custom-checks.md
+      - Redelivery, races and events: guides/concurrency.md
+      - Temporal and DBOS: guides/engines.md
+      - Extending sagaproof: guides/extending.md
   - Production runtime:
       - Guide: runtime/guide.md
-      - Agent adapters: guides/adapters.md
+      - Agent adapters: runtime/adapters.md
       - Operations: runtime/operations.md
       - On Temporal: runtime/temporal.md
       - Runtime reference: runtime/reference.md
   - Reference:
-      - Options and commands: reference/options.md
-      - Generated tests: reference/init.md
-      - Errors and gaps: reference/errors.md
-      - Reports and formats: reference/formats.md
+      - Problems: reference/problems.md
       - Faults: reference/faults.md
-      - Checks: reference/checks/README.md
-      - Observed services: reference/observed.md
-      - Clients: reference/clients.md
-      - Databases: reference/databases.md
+      - Options: reference/options.md
+      - Machines and scripts: reference/machine.md
       - Bundled fakes: reference/fakes.md
-      - Dialects: reference/dialects.md
       - Stripe: reference/stripe.md
-      - Systems and functions: reference/systems.md
-      - Machines and scripts: reference/agents.md
-      - Crash modes and stores: reference/crashes.md
-      - Temporal: reference/temporal.md
-      - Time and threads: reference/sandbox.md
-      - Sometimes properties: reference/sometimes.md
-      - Self-check: reference/selfcheck.md
-      - Versions and older spellings: reference/versions.md
+      - Other vendors: reference/dialects.md
+      - Troubleshooting: reference/errors.md
+      - Supported versions: reference/versions.md
   - API:
       - Testing API: api/testing.md
       - Fakes API: api/fakes.md
       - Runtime API: api/runtime.md
   - Project:
-      - Benchmarks: results.md
-      - Pruning: internals/pruning.md
+      - Results: results.md
       - Changelog: repository/CHANGELOG.md
       - Architecture: repository/ARCHITECTURE.md
       - Contributing: repository/CONTRIBUTING.md

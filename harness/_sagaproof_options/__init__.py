@@ -137,7 +137,7 @@ class CampaignOptions:
         "Faults to omit, with reasons.",
         sources=_NO_FLAG,
         accepts=dict[str, str],
-        page="#selecting-faults",
+        page="faults.md#selecting-faults",
     )
     when: tuple[Any, ...] = ()
     runs_max: int = option(
@@ -155,7 +155,7 @@ class CampaignOptions:
         metavar="",
         text="Prune plans that look equivalent. Set it to false to run every reachable plan.",
         sources=_NO_FLAG,
-        page="../internals/pruning.md",
+        page="../guides/levels.md#pruning",
     )
     audit: float = 0.02
     seed: int = option(0, "N", "Seed that selects the pruned plans to audit.")
@@ -163,7 +163,7 @@ class CampaignOptions:
         default=False,
         metavar="WHICH",
         text="Sometimes properties that must be reached: all, none, or their slugs.",
-        page="sometimes.md",
+        page="../guides/extending.md#sometimes-properties",
     )
     crash: str = option(
         "simulated",
@@ -171,7 +171,7 @@ class CampaignOptions:
         "How a process crashes: simulated (an exception) or real (SIGKILL in a fork).",
         sources=(*_EVERYWHERE, REPLAY),
         accepts=Literal["simulated", "real"],
-        page="crashes.md",
+        page="../guides/crashes.md#kill-real-processes",
     )
     shard: Any = option(
         None, "N/OF", "Explore one share of the plans: 3/10 is the third of ten.", accepts=str
@@ -180,7 +180,7 @@ class CampaignOptions:
         default=False,
         metavar="",
         text="Report the lines of compensation code that no fault reached.",
-        page="formats.md#compensation-coverage",
+        page="../guides/ci.md#find-untested-compensation-code",
     )
     workers: int = option(
         1, "N", "Number of worker processes (default 1). The findings do not depend on it.", ge=1
@@ -189,7 +189,7 @@ class CampaignOptions:
         "",
         "URL",
         "Run the workers on dask://HOST:PORT, or on the executor that MODULE:FUNCTION returns.",
-        page="#workers-and-executors",
+        page="../guides/ci.md#run-in-parallel",
     )
     limits: Any = None
     redact: _Names = option((), "LIST", "Additional field names whose values reports hide.", sources=_NO_FLAG)
@@ -221,7 +221,7 @@ class CampaignOptions:
         "For writes without an idempotency key, by glob: at-least-once or at-most-once.",
         sources=_NO_FLAG,
         accepts=dict[str, str],
-        page="#delivery",
+        page="../guides/concurrency.md#calls-without-a-key",
         kw_only=True,
     )
     accept: tuple[tuple[str, str], ...] = option(

@@ -138,9 +138,9 @@ class Postal(Dialect):
 
 
 def test_the_dialect_in_the_reference_sends_a_mail():
-    page = (Path(__file__).parents[2] / "docs/reference/dialects.md").read_text(encoding="utf-8")
+    page = (Path(__file__).parents[2] / "docs/guides/extending.md").read_text(encoding="utf-8")
     names = {}
-    exec(page.partition("```python\n")[2].partition("```")[0], names)
+    exec(page.rpartition("```python\n")[2].partition("```")[0], names)
     mail = {"From": "shop@example.com", "To": "ada@example.com", "Subject": "Hi", "TextBody": "Hello"}
 
     with speaking(mail=names["Postmark"]) as world:

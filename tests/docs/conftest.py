@@ -72,6 +72,8 @@ class Walk:
     def __init__(self, pytester: pytest.Pytester) -> None:
         self.pytester = pytester
         self.transcript: list[str] = []
+        self.is_isolated = False
+        """Whether pytest runs in a subprocess, so that a machine leaves our Hypothesis state untouched."""
         (pytester.path / "pytest.ini").write_text(INI, encoding="utf-8")
 
     def take(self, page: Page) -> None:
@@ -113,9 +115,10 @@ class Walk:
             return str(self.pytester.run(sys.executable, "-m", "sagaproof", *args).stdout)
 
     def pytest(self, *args: str) -> str:
-        """Run pytest in this process, with only the sagaproof and respx plugins."""
+        """Run pytest with only the sagaproof and respx plugins."""
         self.pytester.syspathinsert()
-        result = self.pytester.runpytest_inprocess(*_ALONE, *args)
+        run = self.pytester.runpytest_subprocess if self.is_isolated else self.pytester.runpytest_inprocess
+        result = run(*_ALONE, *args)
         return f"{result.stdout}\n{result.stderr}\n"
 
     def check(self, shown: str, real: str, command: str = "") -> None:

@@ -1,6 +1,6 @@
 """Take the pictures of the HTML report: `./dev exec python tests/docs/screenshot.py`.
 
-They show the tutorial's audit and the coverage grid of the README's test. Chromium is needed;
+They show the first audit of the manual and the coverage grid of the README's test. Chromium is needed;
 `./dev tools` installs it.
 """
 
@@ -33,7 +33,7 @@ def main() -> None:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
         page = browser.new_page(viewport={"width": 1100, "height": 690})
         files = ["checkout.py", "test_checkout.py"]
-        page.goto(write_report(Path(folder, "audit"), "docs/tutorial.md", files, "--saga-audit").as_uri())
+        page.goto(write_report(Path(folder, "audit"), "docs/guides/audit.md", files, "--saga-audit").as_uri())
         page.screenshot(path=REPO / "docs/report.png")
         page.goto(write_report(Path(folder, "grid"), "README.md", ["test_support.py"]).as_uri())
         page.evaluate("document.querySelectorAll('details').forEach(one => one.open = true)")

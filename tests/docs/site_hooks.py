@@ -13,16 +13,7 @@ import griffe
 from mkdocs.structure.files import File
 
 REPO = Path(__file__).resolve().parents[2]
-COPIED = (
-    "ARCHITECTURE.md",
-    "CHANGELOG.md",
-    "CONTRIBUTING.md",
-    "harness/sagaproof/_explain_problems/no-rollback.md",
-    "tests/bench/results/README.md",
-    "tests/bench/results/growth.svg",
-    "tests/bench/results/machines.md",
-    "tests/bench/results/strategies.md",
-)
+COPIED = ("ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md")
 CODE_OR_LINK = re.compile(
     r"^```.*?^```$|\[(?P<text>[^\[\]]+)\]\((?!https?:)(?P<path>[^)#\s]+)(?P<anchor>#[^)]*)?\)",
     re.DOTALL | re.MULTILINE,

@@ -22,7 +22,7 @@ from sagaproof._search.campaign import Campaign, Status
 from sagaproof._search.expected_findings import Outcome
 
 PAGES = "harness/sagaproof/_explain"
-INDEX = "docs/reference/checks/README.md"
+INDEX = "docs/reference/problems.md"
 SLUGS = [check.slug for check in catalogue.ALL]
 HEADINGS = ["Meaning", "The bug", "The fix", "When to turn it off"]
 LINES_MAX = 85
@@ -53,9 +53,7 @@ def test_a_page_says_what_how_to_fix_and_when_not_in_a_bug_and_a_fix(
 
 def test_no_page_is_left_of_a_check_that_is_gone(page: Callable[[str], Any]) -> None:
     handwritten = page("README.md").path.parent / PAGES
-    made = page(INDEX).path.parent
     assert {path.stem for path in handwritten.iterdir()} == set(SLUGS)
-    assert {path.stem for path in made.iterdir()} == {*SLUGS, "README"}
     assert {path.stem for path in (FOLDER / "findings").iterdir()} == set(SLUGS)
 
 
@@ -80,9 +78,9 @@ def test_the_fix_of_a_page_is_clean_and_was_put_to_the_test(page: Callable[[str]
     assert campaign.runs > 1
 
 
-@pytest.mark.parametrize("slug", SLUGS)
-def test_the_index_links_each_page(page: Callable[[str], Any], slug: str) -> None:
-    assert f"[`{slug}`]({slug}.md)" in page(INDEX).text
+def test_the_manual_has_a_line_for_each_check(page: Callable[[str], Any]) -> None:
+    listed = page(INDEX).text.partition("## Checks\n")[2]
+    assert re.findall(r"^\| `([\w-]+)` \|", listed, re.MULTILINE) == SLUGS
 
 
 def test_the_head_of_a_page_is_made_from_the_code() -> None:

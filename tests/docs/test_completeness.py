@@ -10,17 +10,19 @@ import pytest
 from _sagaproof_options import OPTIONS, PYPROJECT, PYTEST, options_for
 from sagaproof import Claim, machine, observed, saga, stores, write
 from sagaproof._api.registry import systems
-from sagaproof._checks import catalogue
+from sagaproof._checks.mistakes import Mistake
+from sagaproof._checks.rules.catalogue import RULES
 from sagaproof._machine.rules import AgentRules
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import EffectClass
 from sagaproof._search.campaign import Status
+from sagaproof._search.levels import LEVELS
 from sagaproof.saga.journal import KINDS
 
 TERMS = [
-    *("system", "world", "effect", "truth log", "effect class", "saga under test", "claim", "script"),
-    *("point", "fault", "plan", "run", "history", "check", "finding", "tally", "definite", "indefinite"),
-    *("desk", "durable store", "journal", "crash", "restart", "recovery", "at rest", "event"),
+    *("system", "world", "effect", "effect class", "saga under test", "claim", "script", "escalation"),
+    *("point", "fault", "plan", "run", "history", "check", "finding", "definite", "indefinite", "problem"),
+    *("desk", "journal", "crash", "recovery", "event", "pivot", "idempotency key", "fence", "campaign"),
     *(f'`"{effect.name.lower()}"`' for effect in EffectClass),
     *(f"`{status.value}`" for status in Status),
 ]
@@ -45,11 +47,17 @@ def test_every_outcome_is_explained(page):
     assert [claim for claim in Claim if f'`"{claim}"`' not in text] == []
 
 
-def test_the_rules_name_checks_that_exist(page):
-    """The complete list is the generated index, so a new check needs no entry here."""
-    named = re.findall(r"`([\w-]+)`", section(page("docs/concepts.md"), "Rules of a correct saga"))
+@pytest.mark.parametrize(
+    ("name", "heading"),
+    [("guides/agents", "What a passing agent does"), ("guides/audit", "What the audit reports")],
+)
+def test_tables_of_problems_name_ids_that_exist(page, name, heading):
+    cells = re.findall(r"^\| (`.*?) \|", section(page(f"docs/{name}.md"), heading), re.MULTILINE)
+    named = set(re.findall(r"`([\w-]+)`", " ".join(cells))) - set(LEVELS)
     assert named
-    assert set(named) <= {check.slug for check in catalogue.ALL}
+    assert named <= set(Mistake)
+    if name == "guides/audit":
+        assert named == {rule.mistake for rule in RULES.values()}
 
 
 def test_options_page_lists_the_whole_table(page):
@@ -70,19 +78,19 @@ def test_options_of_explore_and_their_defaults(page, generate):
 def test_options_of_declarations(page, function):
     _, *options = inspect.signature(function).parameters
     assert set(options) - {"irreversible", "upsert"} <= set(
-        first_column(page("docs/reference/observed.md").text)
+        first_column(page("docs/guides/services.md").text)
     )
 
 
 def test_stores(page):
-    text = page("docs/reference/crashes.md").text
+    text = page("docs/guides/crashes.md").text
     hooks = inspect.signature(stores.Store).parameters
     assert {*hooks, *(f"stores.{name}" for name in stores.__all__)} <= set(first_column(text))
     assert [f.name for f in FAULTS.values() if f.family == "store" and f"`{f.name}`" not in text] == []
 
 
 def test_events_of_the_bundled_fakes(page):
-    rows = re.findall(r"^\| (\w+) \| (`.+`) \|$", page("docs/reference/systems.md").text, re.MULTILINE)
+    rows = re.findall(r"^\| (\w+) \| (`.+`) \|$", page("docs/reference/fakes.md").text, re.MULTILINE)
     shown = {system: set(re.findall(r"`([\w.]+)`", types)) for system, types in rows}
     bundled = systems(("crm", "billing", "ledger", "mail", "desk"))
     assert shown == {name: set(system.sends) for name, system in bundled.items() if system.sends}
@@ -90,11 +98,11 @@ def test_events_of_the_bundled_fakes(page):
 
 @pytest.mark.parametrize("choice", ["GO_ON", "GIVE_UP"])
 def test_choices_after_a_restart(page, choice):
-    assert f"`AfterRestart.{choice}`" in page("docs/reference/agents.md").text
+    assert f"`AfterRestart.{choice}`" in page("docs/reference/machine.md").text
 
 
 def test_machine_rules_and_profiles(page):
-    reference = page("docs/reference/agents.md")
+    reference = page("docs/reference/machine.md")
     cells = re.findall(r"^\| (`.*?) \|", section(reference, "Rules"), re.MULTILINE)
     assert set(re.findall(r"`(\w+)\(", " ".join(cells))) == {
         rule.function.__name__ for rule in AgentRules.setup_state().rules

@@ -1,9 +1,9 @@
 """The examples in the manual run, and print what the pages show."""
 
 import io
-import json
 import re
 import runpy
+import shutil
 from contextlib import redirect_stdout
 from pathlib import Path
 
@@ -13,14 +13,11 @@ from tests.messages import assert_any_message
 from tests.rest.support import serving
 from tests.snapshot import require_kept
 
-from sagaproof import AfterRestart, rest
+from sagaproof import rest
 
 integration = pytest.mark.integration
 
-RECORDED = [
-    {"tool": "issue_credit", "args": {"customer": "cus_7", "amount": 2000}, "call_id": "call_1"},
-    {"tool": "reply", "args": {"to": "kim@acme.test"}, "call_id": "call_2"},
-]
+REFUND = Path(__file__).parents[2] / "docs" / "examples" / "refund.py"
 
 
 def last_version(page, name):
@@ -30,35 +27,66 @@ def last_version(page, name):
 @pytest.mark.parametrize(
     "name",
     [
-        pytest.param("tutorial", marks=integration),
-        "guides/existing-tests",
-        pytest.param("guides/services", marks=integration),
-        pytest.param("guides/dialects", marks=integration),
-        "guides/events",
+        "README",
+        pytest.param("guides/audit", marks=integration),
+        pytest.param("guides/existing-tests", marks=integration),
+        "guides/levels",
+        "guides/services",
         pytest.param("guides/crashes", marks=integration),
         "guides/databases",
         "guides/concurrency",
-        "guides/agents",
         pytest.param("guides/engines", marks=integration),
-        pytest.param("guides/temporal", marks=integration),
+        pytest.param("guides/extending", marks=integration),
         pytest.param("runtime/guide", marks=integration),
-        "reference/audit",
         "reference/errors",
-        "reference/failure-table",
+        "reference/fakes",
+        pytest.param("reference/stripe", marks=integration),
     ],
 )
 def test_transcripts_and_their_run_counts(page, walk, name):
     """The pages elide run counts. The snapshots of this test are the one place that pins them."""
     if name == "guides/engines":
-        # Import it here: a nested pytest run would load a second copy of DBOS.
+        # Import them here: a nested pytest run would load a second copy of DBOS.
         pytest.importorskip("dbos", reason="needs dbos")
         pytest.importorskip("sagaproof._drivers.engines.dbos.process")
-    if name == "guides/temporal":
         pytest.importorskip("sagaproof._drivers.engines.temporal.hosted")
         pytest.importorskip("temporalio.testing")
+    if name == "guides/existing-tests":
+        for file in ("checkout.py", "test_checkout.py"):
+            walk.write(last_version(page("docs/guides/audit.md"), file))
     walk.take(page(f"docs/{name}.md"))
     assert walk.transcript
     require_kept(f"docs/{name}", "\n".join(walk.transcript))
+
+
+@integration
+def test_tutorial(page, walk, monkeypatch):
+    tutorial = page("docs/tutorial.md")
+    monkeypatch.setenv("PYTEST_ADDOPTS", "--hypothesis-seed=0 -p _hypothesis_pytestplugin")
+    walk.is_isolated = True
+    walk.take(tutorial)
+    require_kept("docs/tutorial", "\n".join(walk.transcript))
+
+    folder = walk.pytester.path
+    kept = (folder / "test_regressions.py").read_text(encoding="utf-8")
+    assert tutorial.of("py")[0].text in kept
+    problems = re.findall(r"^\| `([\w-]+)` \|", tutorial.text, re.MULTILINE)
+    assert len(problems) == 5
+    assert [one for one in problems if f"def test_{one.replace('-', '_')}(" not in kept] == []
+    assert 'class="grid"' in (folder / "reports/report.html").read_text(encoding="utf-8")
+
+    gated = walk.pytest("test_ticket.py", "--saga-fail-under=100", "--saga-runs=20")
+    assert "gate not passed" in gated
+    walk.write(next(block for block in tutorial.blocks if block.name == "support.py"))
+    assert f" {kept.count('def test_')} failed in " in walk.pytest("test_regressions.py")
+
+
+@integration
+def test_the_refund_that_passes(page, walk):
+    walk.write(last_version(page("docs/reference/fakes.md"), "test_refund.py"))
+    shutil.copy(REFUND, walk.pytester.path)
+    walk.check("1 explored test: 1 clean; <n> runs, 0 problems", walk.pytest())
+    require_kept("docs/examples/refund", "\n".join(walk.transcript))
 
 
 @integration
@@ -73,8 +101,14 @@ def test_readme(page, walk):
 
 def test_every_python_block_of_a_guide_is_a_file(page):
     guides = {path.stem for path in (page("README.md").path.parent / "docs" / "guides").iterdir()}
-    guides -= {"agents", "custom-fakes", "rest"}  # their other blocks have tests of their own
-    for name in ("tutorial", "runtime/guide", *(f"guides/{guide}" for guide in guides)):
+    guides -= {"extending", "rest"}  # their other blocks have tests of their own
+    for name in (
+        "README",
+        "tutorial",
+        "runtime/guide",
+        "reference/machine",
+        *(f"guides/{guide}" for guide in guides),
+    ):
         assert [block.text for block in page(f"docs/{name}.md").of("python") if not block.name] == []
 
 
@@ -104,21 +138,10 @@ def test_the_fragments_of_the_rest_guide(page, tmp_path, monkeypatch):
 
 
 def test_custom_checks(page, walk):
-    guide = page("docs/guides/custom-checks.md")
-    walk.write(last_version(page("docs/guides/services.md"), "refund.py"))
-    walk.take(guide)
-    output = walk.pytest("-q", "--ignore=test_priority.py")
-    assert_any_message(output.splitlines(), "3 clean", varying=r"\d+(?= runs)")
-
-
-def test_sometimes_property(page, walk):
-    guide = page("docs/guides/custom-checks.md")
-    test = last_version(guide, "test_priority.py")
-    walk.write(test)
-    assert_any_message(walk.pytest("-q").splitlines(), "1 clean", varying=r"\d+(?= runs)")
-
-    walk.write(test._replace(text=test.text.replace("range(2)", "range(1)")))
-    assert " ".join(guide.of("text")[-1].text.split()) in " ".join(walk.pytest("-q").split())
+    shutil.copy(REFUND, walk.pytester.path)
+    for name in ("test_invariant.py", "test_check.py"):
+        walk.write(last_version(page("docs/guides/extending.md"), name))
+    assert_any_message(walk.pytest("-q").splitlines(), "2 clean", varying=r"\d+(?= runs)")
 
 
 def test_pyproject(page, walk):
@@ -130,24 +153,10 @@ def test_pyproject(page, walk):
 
 @integration
 def test_machine_and_recorded_run(page, walk):
-    guide = page("docs/guides/agents.md")
-    walk.write(last_version(guide, "test_machine.py"))
-    folder = walk.pytester.path
-    walk.write(last_version(guide, "my_agent.py"))
-    (folder / "runs").mkdir()
-    (folder / "runs/ticket_9104.json").write_text(json.dumps(RECORDED), encoding="utf-8")
-    found, around = (block.text for block in guide.of("python") if not block.name)
-    imports = "from sagaproof import Script, ToolCall\nfrom test_machine import SupportAgent\n"
-    (folder / "test_found.py").write_text(imports + found, encoding="utf-8")
-    (folder / "test_around.py").write_text(f"from my_agent import Dispatcher\n{around}", encoding="utf-8")
-    assert "compensated-is-clean" in walk.pytest("test_found.py")
+    walk.take(page("docs/reference/machine.md"))
     assert re.search(r"1 explored test: .*\d+ runs, [1-9]\d* problems?", walk.pytest("-q", "test_around.py"))
-    # Use a subprocess, so that the Hypothesis state of this process stays untouched.
-    played = walk.pytester.runpytest_subprocess("-q", "test_machine.py", "-p", "_sagaproof_pytest")
-    played.stdout.re_match_lines([r"SupportAgent  \d+ examples in \d+ runs: \d+ problems?"])
-    walk.write(last_version(guide, "test_budget.py"))
-    budget = walk.pytester.runpytest_subprocess("test_budget.py", "-p", "_sagaproof_pytest")
-    budget.stdout.fnmatch_lines(["*state.within_budget()*"])
+    walk.is_isolated = True
+    assert "state.within_budget()" in walk.pytest("test_budget.py")
 
 
 def test_runtime_deployment(page, walk, monkeypatch):
@@ -179,22 +188,6 @@ def run_blocks(page, walk):
 def test_printed_output(page, walk, name, outputs):
     _, compared = run_blocks(page(f"docs/{name}.md"), walk)
     assert compared == outputs
-
-
-def test_scripts(page, walk):
-    names, _ = run_blocks(page("docs/reference/agents.md"), walk)
-    after = [script.after_restart for script in names["SCRIPTS"]]
-    assert after == [AfterRestart.GO_ON, AfterRestart.GIVE_UP, names["LESS"]]
-
-
-def test_system_with_events(page, walk):
-    names, _ = run_blocks(page("docs/reference/systems.md"), walk)
-    assert names["Courier"]().sends == ("parcel.picked_up",)
-
-
-def test_planted_bug(page, walk):
-    names, _ = run_blocks(page("docs/reference/selfcheck.md"), walk)
-    assert [bug.id for bug in names["BUGS"]] == ["V1"]
 
 
 def test_a_count_matches_only_a_number(walk):

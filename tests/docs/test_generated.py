@@ -2,17 +2,10 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from typing import Any
 
 from sagaproof._model.fault_table import FAULTS
-
-SECTION = re.compile(r"^## (?P<name>[^\n]+)\n(?P<text>.*?)(?=^## |\Z)", re.MULTILINE | re.DOTALL)
-
-
-def sections(text: str) -> dict[str, str]:
-    return {match["name"]: match["text"] for match in SECTION.finditer(text)}
 
 
 def test_no_generated_part_is_stale(generate: dict[str, Any]) -> None:
@@ -21,16 +14,15 @@ def test_no_generated_part_is_stale(generate: dict[str, Any]) -> None:
 
 
 def test_a_stale_part_is_seen_and_text_around_it_is_kept(generate: dict[str, Any]) -> None:
-    page = "before\n<!-- generated: faults silence -->\nold\n<!-- end -->\nafter\n"
+    page = "before\n<!-- generated: faults -->\nold\n<!-- end -->\nafter\n"
     filled = generate["filled"](page)
     assert filled.startswith("before\n")
     assert filled.endswith("\nafter\n")
     assert "| `timeout` |" in filled
-    assert "old" not in filled
+    assert "\nold\n" not in filled
     assert generate["filled"](filled) == filled
 
 
-def test_every_fault_is_in_a_table_of_its_family(page: Callable[[str], Any]) -> None:
-    found = sections(page("docs/reference/faults.md").text)
-    for fault in FAULTS.values():
-        assert f"| `{fault.name}` |" in found[fault.family.capitalize()]
+def test_every_fault_has_a_row(page: Callable[[str], Any]) -> None:
+    text = page("docs/reference/faults.md").text
+    assert [name for name in FAULTS if f"| `{name}` |" not in text] == []

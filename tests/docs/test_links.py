@@ -10,15 +10,10 @@ README = REPO / "README.md"
 LINK = re.compile(r"\]\((?!https?:)(?P<path>[^)#]*)#?(?P<anchor>[^)]*)\)")
 CODE = re.compile(r"^```.*?^```$", re.DOTALL | re.MULTILINE)
 FOLDERS = ("docs", "fake_systems", "harness", "scenarios", "tests")
-# The texts of `sagaproof explain` are checked where the manual includes them.
 PAGES = [
-    path
-    for path in (
-        *REPO.glob("*.md"),
-        REPO / "reports" / "README.md",
-        *(path for folder in FOLDERS for path in (REPO / folder).rglob("*.md")),
-    )
-    if not path.parent.name.startswith("_explain")
+    *REPO.glob("*.md"),
+    REPO / "reports" / "README.md",
+    *(path for folder in FOLDERS for path in (REPO / folder).rglob("*.md")),
 ]
 
 
@@ -54,7 +49,7 @@ def linked_from(page):
     return {page.parent / path for path, _ in LINK.findall(prose(page)) if path}
 
 
-@pytest.mark.parametrize("folder", ["", "api", "guides", "runtime", "reference", "internals"])
+@pytest.mark.parametrize("folder", ["", "api", "guides", "runtime", "reference"])
 def test_index_lists_every_page(folder):
     index = REPO / "docs" / "README.md"
     assert set((REPO / "docs" / folder).glob("*.md")) - {index} <= linked_from(index)

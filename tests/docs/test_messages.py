@@ -1,4 +1,4 @@
-"""docs/reference/errors.md has every slug, and each message that it shows is what a user sees."""
+"""`sagaproof explain` has every slug of an error, and each message that it shows is what a user sees."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from tests.snapshot import FOLDER, require_kept
 
 from sagaproof import System, errors, operation
 from sagaproof._report.build.tally import COUNTS, tally_row
+from sagaproof._report.check_docs import error_pages
 from sagaproof._run import environment as surroundings
 from sagaproof.testing import check_system
 
@@ -84,8 +85,9 @@ def slugs() -> Iterator[str]:
 
 
 def test_every_slug_has_its_section_and_no_other_has_one(page: Callable[[str], Any]) -> None:
-    sections = re.findall(r"^### (\S+)$", page(PAGE).text, flags=re.MULTILINE)
-    assert sorted(sections) == sorted(set(slugs()))
+    assert sorted(error_pages()) == sorted(set(slugs()))
+    listed = page(PAGE).text.partition("## Harness errors\n")[2].partition("\n## ")[0]
+    assert set() < set(re.findall(r"^\| `(\S+)` \|", listed, flags=re.MULTILINE)) <= set(slugs())
     # A worker that dies is provoked where that does not take the tests along: in test_fork_pool.
     assert set(slugs()) == {*PROVOKED, *RAISED, "error", "worker-died"}
     assert {path.stem for path in (FOLDER / "errors").iterdir()} == {*RAISED, "worker-died"}
@@ -107,20 +109,18 @@ def test_an_error_that_no_saga_provokes_is_told_in_the_words_that_are_kept(slug:
 
 
 @pytest.mark.parametrize("slug", ["internal", "worker-died"])
-def test_the_page_shows_how_such_an_error_begins(page: Callable[[str], Any], slug: str) -> None:
+def test_the_page_shows_how_such_an_error_begins(slug: str) -> None:
     kept = (FOLDER / "errors" / f"{slug}.txt").read_text("utf-8")
-    assert f"### {slug}\n\n```text\nharness error: {kept.partition('. ')[0]}..." in page(PAGE).text
+    assert error_pages()[slug].startswith(f"```text\nharness error: {kept.partition('. ')[0]}...")
 
 
 @pytest.mark.parametrize("slug", PROVOKED)
-def test_a_message_on_the_page_is_what_is_seen(
-    page: Callable[[str], Any], walk: Any, monkeypatch: pytest.MonkeyPatch, slug: str
-) -> None:
+def test_a_message_on_the_page_is_what_is_seen(walk: Any, monkeypatch: pytest.MonkeyPatch, slug: str) -> None:
     monkeypatch.setenv("COLUMNS", "400")
     systems, body = PROVOKED[slug]
     text = f"{SHOP}\n@explore(systems=[Shop{systems}])\ndef test_it(world):\n{body}"
     (walk.pytester.path / "test_it.py").write_text(text, encoding="utf-8")
-    shown = re.search(rf"^### {slug}\n\n```text\n(.*?)^```$", page(PAGE).text, re.DOTALL | re.MULTILINE)
+    shown = re.match(r"```text\n(.*?)^```$", error_pages()[slug], re.DOTALL | re.MULTILINE)
     assert shown is not None
     walk.check(shown[1], walk.pytest(*([PLANS[slug]] if slug in PLANS else [])))
 

@@ -16,9 +16,9 @@ from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof.testing import ContractBroken
 
-PAGE = Path(__file__).parents[2] / "docs" / "guides" / "custom-fakes.md"
+PAGE = Path(__file__).parents[2] / "docs" / "guides" / "extending.md"
 FORGETS_THE_STOCK = (
-    'self._change_stock(held["sku"], reserved=self.stock[held["sku"]]["reserved"] - held["quantity"])'
+    'self.stock.patch(held["sku"], reserved=self.stock[held["sku"]]["reserved"] - held["quantity"])'
 )
 
 
@@ -26,6 +26,13 @@ def blocks(language: str) -> list[str]:
     return re.findall(
         rf"^```{language}\n(.*?)^```$", PAGE.read_text(encoding="utf-8"), re.DOTALL | re.MULTILINE
     )
+
+
+def source_of_the_fake_and_its_test() -> str:
+    fake, test = (
+        one for one in blocks("python") if one.startswith(("# inventory.py", "# test_inventory.py"))
+    )
+    return fake + test.replace("from inventory import Inventory", "")
 
 
 def load(source: str, folder: Path) -> Iterator[ModuleType]:
@@ -43,12 +50,12 @@ def load(source: str, folder: Path) -> Iterator[ModuleType]:
 
 @pytest.fixture
 def example(tmp_path: Path) -> Iterator[ModuleType]:
-    yield from load("\n\n".join(blocks("python")), tmp_path)
+    yield from load(source_of_the_fake_and_its_test(), tmp_path)
 
 
 @pytest.fixture
 def broken(tmp_path: Path) -> Iterator[ModuleType]:
-    source = "\n\n".join(blocks("python"))
+    source = source_of_the_fake_and_its_test()
     assert FORGETS_THE_STOCK in source
     yield from load(source.replace(FORGETS_THE_STOCK, "pass"), tmp_path)
 
@@ -62,20 +69,19 @@ def test_the_tests_on_the_page_pass(example: ModuleType) -> None:
 
 def test_the_page_fails_as_it_says(broken: ModuleType) -> None:
     with pytest.raises(ContractBroken) as caught:
-        broken.test_the_warehouse_keeps_the_contract()
+        broken.test_inventory()
     shown = textwrap.dedent(blocks("text")[0]).split()
     assert shown == f"ContractBroken: {caught.value}".split()
 
 
-def test_what_was_shipped_is_not_released_any_more(example: ModuleType) -> None:
+def test_undo_by_key_frees_the_reserved_pieces(example: ModuleType) -> None:
     world = WorldHandle({"inventory": example.Inventory()})
     world.inventory.add_stock("lamp", on_hand=5)
-    reservation = world.direct.inventory.reserve(sku="lamp", quantity=3, key="k")["id"]
-    world.direct.inventory.ship(reservation_id=reservation)
-    with pytest.raises(ToolError, match="409 already_shipped"):
-        world.direct.inventory.undo_by_key("reserve", "k")
-    stock = world.direct.inventory.get_stock(sku="lamp")
-    assert (stock["on_hand"], stock["reserved"]) == (2, 0)
+    world.direct.inventory.reserve(sku="lamp", quantity=3, key="k")
+    with pytest.raises(ToolError, match="409 out_of_stock"):
+        world.direct.inventory.reserve(sku="lamp", quantity=3)
+    world.direct.inventory.undo_by_key("reserve", "k")
+    assert world.inventory.stock["lamp"]["reserved"] == 0
 
 
 def test_the_page_registers_the_system_where_worlds_look_for_it() -> None:

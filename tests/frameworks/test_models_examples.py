@@ -116,6 +116,41 @@ def test_checkpointed_agent_behind_the_adapter_passes(script):
     require_clean(campaign_of(agent, [script], recover=recover, faults=1, durations=["all"]))
 
 
+RUN_BY_THE_FACTORY = """
+import httpx
+from sagaproof import agents, explore
+from test_support_agent import CREDIT, build_agent
+
+
+async def handle(model):
+    try:
+        await build_agent(model).ainvoke({"messages": [("user", "Order 4921 never arrived.")]})
+    except httpx.HTTPError:
+        return "compensated"  # not true if the credit was applied
+    return "completed"
+
+
+@explore(agent=agents.langgraph(handle), scripts=[CREDIT], faults=1)
+def test_entry_point(world):
+    world.billing.add_customer("cus_7")
+"""
+
+RESUMED_FROM_A_CHECKPOINT = """
+from langchain.agents import create_agent
+from langgraph.checkpoint.memory import InMemorySaver
+from sagaproof import agents, explore
+from test_support_agent import CREDIT, issue_credit
+
+saver = InMemorySaver()  # outlives a simulated crash
+agent = agents.langgraph(lambda model: create_agent(model, [issue_credit], checkpointer=saver))
+
+
+@explore(agent=agent, recover=agent, scripts=[CREDIT], faults=1)
+def test_crashes(world):
+    world.billing.add_customer("cus_7")
+"""
+
+
 @pytest.mark.parametrize(
     ("name", "plan", "check"),
     [
@@ -125,8 +160,9 @@ def test_checkpointed_agent_behind_the_adapter_passes(script):
     ],
 )
 def test_guide(pytester, name, plan, check):
-    guide = (Path(__file__).parents[2] / "docs/guides/frameworks.md").read_text(encoding="utf-8")
+    guide = (Path(__file__).parents[2] / "docs/guides/agents.md").read_text(encoding="utf-8")
     pytester.makepyfile(**dict(re.findall(r"(?s)```python\n# (\w+)\.py\n(.*?)```", guide)))
+    pytester.makepyfile(test_entry_point=RUN_BY_THE_FACTORY, test_recovery=RESUMED_FROM_A_CHECKPOINT)
     result = pytester.runpytest_subprocess(f"{name}.py", f"--saga-plan=billing.issue_credit.1={plan}", "-v")
     result.assert_outcomes(failed=1)
     assert check in result.stdout.str()
@@ -134,7 +170,7 @@ def test_guide(pytester, name, plan, check):
 
 def guide_module(name, monkeypatch):
     monkeypatch.setenv("OPENAI_API_KEY", "made-up")
-    text = (Path(__file__).parents[2] / "docs/guides/frameworks.md").read_text(encoding="utf-8")
+    text = (Path(__file__).parents[2] / "docs/guides/agents.md").read_text(encoding="utf-8")
     module = ModuleType(name)
     monkeypatch.setitem(sys.modules, name, module)
     exec(re.search(rf"(?s)```python\n# {name}\.py\n(.*?)```", text)[1], vars(module))

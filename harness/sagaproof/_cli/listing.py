@@ -1,4 +1,4 @@
-"""The `sagaproof list` command: scenarios, systems, checks and faults."""
+"""The `sagaproof list` command: scenarios, systems, dialects, checks and faults."""
 
 from __future__ import annotations
 
@@ -13,12 +13,15 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from sagaproof._api.registry import scenarios, systems
+from sagaproof._api.registry import dialects, scenarios, systems
 from sagaproof._checks import catalogue
 from sagaproof._cli.common import JsonFlag, Output
 from sagaproof._model.fault import Fault, Lands, applicable
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import (
+    HAS_CALLER,
+    MODEL_RESPONSE,
+    MODEL_STREAM,
     STORE_HOOKS,
     EffectClass,
     Operation,
@@ -32,6 +35,10 @@ from sagaproof._sometimes import catalogue as states
 from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._world.operation import Declared
 from sagaproof._world.system import System
+from sagaproof._world.table import Table as Rows
+from sagaproof.errors import UsageError, suggest
+
+_SCHEMA = "sagaproof-list/1"
 
 _CLASSES = {
     EffectClass.READ: "read",
@@ -43,6 +50,7 @@ _CLASSES = {
 
 _ENABLED_BY = {
     "activity": "in a Temporal workflow",
+    "agent": "with a wrapper of sagaproof.agents",
     "commit": "with database()",
     "early event": 'with database() or families=["+early event"]',
     "redelivery": "with redeliver=",
@@ -51,6 +59,10 @@ _ENABLED_BY = {
 
 
 def list_command(
+    name: Annotated[
+        str | None,
+        typer.Argument(metavar="NAME", help="Describe only this system or dialect, with its arguments."),
+    ] = None,
     *,
     faults: Annotated[bool, typer.Option("--faults", help="Also list the faults of each operation.")] = False,
     as_json: JsonFlag = False,
@@ -58,22 +70,25 @@ def list_command(
     """List the scenarios, the systems with their operations, and the checks."""
     output = Output(as_json=as_json)
     with output.exit_on_error(), output.redirected():
-        data = _inventory(faults=faults)
+        data = _inventory(faults=faults) if name is None else _description(name, faults=faults)
     if as_json:
         output.write_json(json.dumps(data, indent=1, ensure_ascii=False) + "\n")
-    else:
+    elif name is None:
         _print_inventory(data, output.out)
+    else:
+        _print_description(data["systems"][0], output.out)
 
 
 def _inventory(*, faults: bool) -> dict[str, Any]:
     """Return the listing as JSON data. With `faults`, include the faults of each operation by phase."""
     found = systems()
     data: dict[str, Any] = {
-        "schema": "sagaproof-list/1",
+        "schema": _SCHEMA,
         "scenarios": [_scenario(one) for one in scenarios().values()],
         "systems": [_system(one, faults=faults) for one in found.values()],
         "checks": [{"check": check.slug, "says": _first_line(check)} for check in catalogue.ALL],
     }
+    data["dialects"] = [{"name": name, "system": one.speaks_for.name} for name, one in dialects().items()]
     data["sometimes"] = [_sometimes(one) for one in states.sometimes()]
     if faults:
         data["faults"] = fault_data()
@@ -94,6 +109,38 @@ def _inventory(*, faults: bool) -> dict[str, Any]:
             for one in sources
         ]
     return data
+
+
+def _description(name: str, *, faults: bool) -> dict[str, Any]:
+    """Return the listing of one system, or of the fake that speaks a dialect, as JSON data."""
+    found, vendors = systems(), dialects()
+    if name in found:
+        system = found[name]
+    elif name in vendors:
+        fake = vendors[name].speaks_for.name
+        system = systems([], {fake: name})[fake]
+    else:
+        raise UsageError(f"there is no system or dialect {name!r}", advice=suggest(name, [*found, *vendors]))
+    data = _system(system, faults=faults)
+    hidden = vendors[name].derived if name not in found else frozenset()  # no client sends these
+    for operation in data["operations"]:
+        operation["arguments"] = sorted(set(operation["arguments"]) - hidden)
+        operation["by_key"] = system.undoes_by_key_alone(operation["operation"].partition(".")[2])
+    data["set_up"] = list(_set_up_methods(system))
+    data["tables"] = [one for one, _ in inspect.getmembers(type(system), lambda it: isinstance(it, Rows))]
+    return {"schema": _SCHEMA, "systems": [data]}
+
+
+def _set_up_methods(system: System) -> Iterator[dict[str, str]]:
+    """Yield the public methods that a fake adds to `System`, apart from its operations and invariants."""
+    operations = {*system.operations(), *type(system)().operations()}  # a dialect replaces the fake's own
+    for name, method in inspect.getmembers(type(system), inspect.isfunction):
+        is_other = name in operations or hasattr(System, name) or hasattr(method, "__sagaproof_invariant__")
+        if name.startswith("_") or is_other:
+            continue
+        parameters = inspect.signature(getattr(system, name)).parameters.values()
+        signature = inspect.Signature([one.replace(annotation=one.empty) for one in parameters])
+        yield {"method": name, "parameters": str(signature), "says": _summary(method)}
 
 
 def _scenario(scenario: Scenario) -> dict[str, Any]:
@@ -120,6 +167,7 @@ def _operation(declared: Declared, *, faults: bool) -> dict[str, Any]:
         "operation": operation.full,
         "route": declared.route,
         "arguments": list(declared.types),
+        "required": sorted(declared.required),
         "class": int(operation.cls),
         "means": _CLASSES[operation.cls],
         "undoes": list(operation.undoes),
@@ -148,9 +196,13 @@ def _sometimes(one: Sometimes) -> dict[str, Any]:
 
 def _first_line(check: object) -> str:
     """Return the summary in the docstring of a check's module, without the slug."""
-    module = inspect.getmodule(type(check))
-    text = " ".join((inspect.getdoc(module) or "").partition("\n\n")[0].split())
+    text = _summary(inspect.getmodule(type(check)))
     return text.partition("`: ")[2] or text
+
+
+def _summary(documented: object) -> str:
+    """Return the first paragraph of a docstring on one line."""
+    return " ".join((inspect.getdoc(documented) or "").partition("\n\n")[0].split())
 
 
 def _print_inventory(data: Mapping[str, Any], console: Console) -> None:
@@ -161,12 +213,36 @@ def _print_inventory(data: Mapping[str, Any], console: Console) -> None:
         _print_table(console, f"system {system['name']} ({hosts})", map(_operation_row, system["operations"]))
         if system["sends"]:
             _print_table(console, f"events of {system['name']}", ((kind, "") for kind in system["sends"]))
+    spoken = ((one["name"], f"for {one['system']}") for one in data["dialects"])
+    _print_table(console, "dialects (`sagaproof list NAME` describes a system or a dialect)", spoken)
     _print_table(console, "checks", ((one["check"], one["says"]) for one in data["checks"]))
     reached = ((one["sometimes"], "; ".join(one["stages"])) for one in data["sometimes"])
     _print_table(console, "sometimes (states that a campaign should reach)", reached)
     if "faults" in data:
         called = [one for system in data["systems"] for one in system["operations"]]
         _print_faults(data["faults"], [*called, *data["commits"], *data["writes"], *data["events"]], console)
+
+
+def _print_description(system: Mapping[str, Any], console: Console) -> None:
+    """Print one system with its set-up methods, tables, operations and events."""
+    name, hosts = system["name"], ", ".join(system["hosts"]) or "no host"
+    methods = ((one["method"], f"{one['parameters']}\n{one['says']}") for one in system["set_up"])
+    _print_table(console, f"set-up methods of world.{name}", methods)
+    _print_table(console, f"tables of world.{name}", ((one, "") for one in system["tables"]))
+    title = f"operations of {name} ({hosts}); optional arguments are in brackets"
+    _print_table(console, title, map(_detailed_row, system["operations"]))
+    _print_table(console, f"events of {name}", ((kind, "") for kind in system["sends"]))
+
+
+def _detailed_row(operation: Mapping[str, Any]) -> tuple[str, str]:
+    name, summary = _operation_row(operation)
+    if operation["by_key"] and operation["class"] == EffectClass.IRREVERSIBLE:
+        summary = f"rejects a late arrival of {operation['undoes'][0]}, which cannot be undone"
+    names, required = operation["arguments"], operation["required"]
+    optional = [f"[{one}]" for one in names if one not in required]
+    arguments = ", ".join([*(one for one in names if one in required), *optional])
+    faults = (f"{phase} faults: {' '.join(fits)}" for phase, fits in operation.get("faults", {}).items())
+    return name, "\n".join(filter(None, [summary, arguments, *faults]))
 
 
 def _operation_row(operation: Mapping[str, Any]) -> tuple[str, str]:
@@ -215,10 +291,11 @@ def _applicable_faults(operation: Operation, phase: Phase) -> list[str]:
 
 def _when_tried(fault: Fault) -> str:
     """Describe when a campaign injects a fault."""
-    if fault.lands is Lands.BEFORE_COMMIT:
-        return _ENABLED_BY["commit"]
-    if fault.family in _ENABLED_BY:
-        return _ENABLED_BY[fault.family]
+    family = "commit" if fault.lands is Lands.BEFORE_COMMIT else fault.family
+    if fault.trait in {MODEL_RESPONSE.name, MODEL_STREAM.name, HAS_CALLER}:
+        return "with agents.model_api()"
+    if family in _ENABLED_BY:
+        return _ENABLED_BY[family]
     if fault.opt_in:
         return f'only with families=["{fault.family}"]'
     if fault.may_kill and fault.representative is None:

@@ -1,7 +1,7 @@
 """Decide which plans need no extending, audit those decisions, and count the plans that they save.
 
 A pruned plan has been run itself, but no further faults are added to it. Both rules are heuristics; their
-limits are described in docs/internals/pruning.md.
+limits are described in docs/guides/levels.md.
 
 `SAME_TRACE`: of the faults at one point whose runs have the same trace, only one is extended. This is wrong
 for a saga that remembers which error it got and acts on that only after a further fault.

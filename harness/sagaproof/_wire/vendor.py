@@ -24,7 +24,7 @@ from sagaproof.errors import UsageError, suggest
 
 F = TypeVar("F", bound=System)
 
-_GUIDE: Final = "docs/guides/dialects.md"
+_GUIDE: Final = "docs/guides/extending.md"
 _UNTRACKED: Final = "untracked"
 _REPLACED: Final = ("_dialect", "_declared", "hosts", "sends", "key_length_max", "key_lifetime_s")
 

@@ -22,6 +22,7 @@ def register(monkeypatch: pytest.MonkeyPatch) -> Register:
         points = {
             registry.SYSTEMS: systems if systems is not None else {"till": "till_stories:Till"},
             registry.SCENARIOS: {"till": "till_stories:scenarios"},
+            registry.DIALECTS: {},
         }
 
         def installed(group: str) -> list[EntryPoint]:

@@ -131,3 +131,64 @@ def test_list_of_faults_has_the_events_that_systems_send(capsys: pytest.CaptureF
     at_events = {one["operation"]: one["faults"] for one in found["events"]}
     assert at_events.keys() == {f"{name}.events" for name, types in sends.items() if types}
     assert all(name.startswith("event-") for faults in at_events.values() for name in faults["event"])
+
+
+def described(name, capsys, *flags):
+    assert cli.main(["list", name, "--json", *flags]) == 0
+    data = json.loads(capsys.readouterr().out)
+    assert data["schema"] == "sagaproof-list/1"
+    (system,) = data["systems"]
+    return system, {one["operation"]: one for one in system["operations"]}
+
+
+def test_a_name_selects_one_fake_with_its_set_up_and_arguments(capsys):
+    system, operations = described("mail", capsys)
+
+    assert [one["method"] for one in system["set_up"]] == ["add_draft", "bounce"]
+    assert system["set_up"][0]["parameters"] == "(draft_id, *, to, subject, body='')"
+    assert "messages" in system["tables"]
+    assert operations["mail.send"]["arguments"] == ["body", "corrects", "subject", "to"]
+    assert operations["mail.send"]["required"] == ["body", "subject", "to"]
+
+
+def test_a_dialect_has_the_vendors_routes_and_the_fakes_set_up(capsys):
+    native, _ = described("billing", capsys)
+    system, operations = described("stripe", capsys, "--faults")
+
+    assert (system["hosts"], system["set_up"]) == (["api.stripe.com"], native["set_up"])
+    assert "charge.refunded" in system["sends"]
+    assert operations["billing.refund_payment"]["route"] == "POST /v1/refunds"
+    assert "lost" in operations["billing.refund_payment"]["faults"]["undo"]
+    assert "reverses" not in operations["billing.adjust_balance"]["arguments"]
+
+
+def test_every_listed_dialect_can_be_described(capsys):
+    assert cli.main(["list", "--json"]) == 0
+    dialects = json.loads(capsys.readouterr().out)["dialects"]
+
+    assert {"name": "hubspot", "system": "crm"} in dialects
+    for dialect in dialects:
+        assert cli.main(["list", dialect["name"]]) == 0
+        assert f"operations of {dialect['system']} " in capsys.readouterr().out
+
+
+def test_a_description_marks_optional_arguments_and_offers_no_undo_of_a_mail(capsys):
+    assert cli.main(["list", "mail", "--faults"]) == 0
+    out = capsys.readouterr().out
+
+    assert "body, subject, to, [corrects]" in out
+    assert "forward faults: 503" in out
+    assert "undoes send" not in out
+
+
+def test_an_unknown_name_gets_the_nearest_one(capsys):
+    assert cli.main(["list", "strpe"]) == 3
+    assert "'stripe'" in capsys.readouterr().err
+
+
+def test_the_faults_of_an_agent_say_what_enables_them(capsys):
+    assert cli.main(["list", "--faults", "--json"]) == 0
+    tried = {one["fault"]: one["tried"] for one in json.loads(capsys.readouterr().out)["faults"]}
+
+    assert "sagaproof.agents" in tried["model-fails"]
+    assert "model_api" in tried["stream-cut"]

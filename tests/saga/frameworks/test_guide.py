@@ -1,4 +1,4 @@
-"""The code in docs/guides/adapters.md works."""
+"""The code in docs/runtime/adapters.md works."""
 
 import re
 from pathlib import Path
@@ -11,7 +11,7 @@ DOCS = Path(__file__).parents[3] / "docs"
 
 
 def block(name):
-    guide = (DOCS / "guides/adapters.md").read_text(encoding="utf-8")
+    guide = (DOCS / "runtime/adapters.md").read_text(encoding="utf-8")
     return re.search(rf"```python\n# {re.escape(name)}\n(.*?)```", guide, re.DOTALL)[1]
 
 

@@ -207,7 +207,7 @@ class Server:
         """Stop with a usage error for a feature that is not modelled."""
         error = UsageError(
             f"the test uses {feature}, which sagaproof's stand-in for the Temporal server does not have",
-            advice="Explore a test that does without it. docs/reference/temporal.md lists what is supported.",
+            advice="Explore a test that does without it. docs/guides/engines.md lists what is supported.",
         )
         self.stop(error=error)
 
