@@ -31,6 +31,7 @@ def last_version(page, name):
         pytest.param("guides/audit", marks=integration),
         pytest.param("guides/existing-tests", marks=integration),
         "guides/levels",
+        "guides/ci",
         "guides/services",
         pytest.param("guides/crashes", marks=integration),
         "guides/databases",
