@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 REPO = Path(__file__).parents[1]
 
@@ -98,3 +99,22 @@ def test_lock_pins_each_dependency_with_hashes() -> None:
     assert len(pinned) == len(lines), "a line of requirements.lock has no version or no hash"
     missing = {re.split(r"[^\w.-]", line)[0] for line in asked} - set(pinned)
     assert not missing, f"requirements.lock lacks {', '.join(sorted(missing))}. Run ./dev lock, commit both."
+
+
+def test_the_demonstration_has_the_versions_that_are_tested() -> None:
+    def pins(name: str) -> set[str]:
+        text = (REPO / name).read_text(encoding="utf-8")
+        return set(re.findall(r"^([\w.-]+==\S+)[^\\]+\\\n    --hash=", text, flags=re.MULTILINE))
+
+    demo = pins("requirements-demo.lock")
+
+    assert {pin.partition("==")[0] for pin in demo} >= set(project()["dependency-groups"]["demo"])
+    assert demo <= pins("requirements.lock"), "the lock files differ. Run ./dev lock, and commit them."
+
+
+def test_the_workflow_tests_each_declared_python_and_dev_looks_for_it() -> None:
+    declared = re.findall(r"Python :: (3\.\d+)", " ".join(project()["project"]["classifiers"]))
+    workflow = yaml.safe_load((REPO / ".github/workflows/ci.yml").read_text(encoding="utf-8"))
+
+    assert workflow["jobs"]["test"]["strategy"]["matrix"]["python"] == declared
+    assert " ".join(f"python{release}" for release in reversed(declared)) in (REPO / "dev").read_text("utf-8")
