@@ -5,11 +5,10 @@ file for each test module. SAGAPROOF_SNAPSHOTS=write updates the entries, but st
 """
 
 import difflib
-import os
 import re
-from contextlib import contextmanager
+import sqlite3
+from contextlib import closing, contextmanager
 from contextvars import ContextVar
-from fcntl import LOCK_EX, flock  # bound now, because a test patches fcntl.flock
 from pathlib import Path
 
 import pytest
@@ -17,6 +16,8 @@ from tests import snapshot
 
 TESTS = Path(__file__).parent
 FOLDER = snapshot.FOLDER / "messages"
+LOCK = TESTS.parent / ".tools" / "snapshots.lock"
+"""An empty SQLite database, because Windows has no flock."""
 
 _recorded = ContextVar("messages of the running test")
 
@@ -133,9 +134,7 @@ def write_entry(path, test, lines):
 @contextmanager
 def locked():
     """Exclude other writers: xdist can give the tests of one module to several processes."""
-    descriptor = os.open(snapshot.FOLDER, os.O_RDONLY)
-    try:
-        flock(descriptor, LOCK_EX)
+    LOCK.parent.mkdir(exist_ok=True)
+    with closing(sqlite3.connect(LOCK, timeout=60, isolation_level=None)) as connection:
+        connection.execute("BEGIN EXCLUSIVE")
         yield
-    finally:
-        os.close(descriptor)

@@ -6,9 +6,7 @@ killed itself, the next one that is started sweeps away what it left.
 
 from __future__ import annotations
 
-import fcntl
 import os
-import pwd
 import shutil
 import subprocess
 import sys
@@ -16,6 +14,12 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+
+try:
+    import fcntl
+    import pwd
+except ImportError:  # Windows
+    fcntl = pwd = None
 
 DEBIAN = Path("/usr/lib/postgresql")
 UNPRIVILEGED = ("postgres", "nobody")
@@ -30,6 +34,8 @@ class Missing(Exception):
 
 def program(name: str) -> str:
     """The path of a program of PostgreSQL's; Debian keeps them by version, off the path."""
+    if fcntl is None:
+        raise Missing("needs a POSIX system to run postgresql")
     found = shutil.which(name)
     if found is None:
         places = sorted(DEBIAN.glob(f"*/bin/{name}"), key=lambda path: int(path.parts[-3]))

@@ -13,7 +13,7 @@ from sagaproof._drivers.reported_outcome import error_links
 from sagaproof._intercept.world_handle import WorldHandle, escalate_by_log
 from sagaproof._model.event import Logged
 from sagaproof._sandbox.active_run import run_of_thread
-from sagaproof._sandbox.call_sites import caller_site, is_foreign, is_of_user
+from sagaproof._sandbox.call_sites import caller_site, is_foreign, is_of_user, with_slashes
 from sagaproof._sandbox.patching import Patches
 
 _STANDARD_FIELDS: Final = frozenset({*vars(logging.makeLogRecord({})), "message", "asctime"})
@@ -53,7 +53,7 @@ class ErrorLog:
 
     def _handle(self, original: Callable[..., Any], logger: logging.Logger, record: logging.LogRecord) -> Any:
         is_error = (record.levelno or 0) >= logging.ERROR and self._is_of_saga(record)
-        if is_error and _LOG_DESK in str(record.pathname):
+        if is_error and _LOG_DESK in with_slashes(str(record.pathname)):
             # The runtime's default desk logs whole cases. Each is an escalation, as on any other desk.
             escalate_by_log(self._world, self._text(_message(record)))
         elif is_error and self.keeps_errors:
@@ -97,7 +97,7 @@ class ErrorLog:
             run_of_thread() is not None
             and (
                 not is_foreign(path)
-                or any(name in path for name in _FRONT_ENDS)
+                or any(name in with_slashes(path) for name in _FRONT_ENDS)
                 or _reports_user_error(record)
             )
             and not self._world.gate.actor.process.dead

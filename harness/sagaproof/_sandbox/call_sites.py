@@ -106,10 +106,15 @@ _verdicts: Final = _Verdicts({None: False})
 _places: Final = _Places()
 
 
+def with_slashes(filename: str) -> str:
+    """Return a file name with `/` between its parts, also on Windows, to match it against a known path."""
+    return filename.replace("\\", "/")
+
+
 def is_foreign(filename: str) -> bool:
     """Whether a source file belongs to the standard library, an installed package or sagaproof itself."""
     # A layered environment, as from `uv run --with` or Nix, has more such folders than sysconfig knows.
-    return filename.startswith((*_FOREIGN, "<")) or "/site-packages/" in filename
+    return filename.startswith((*_FOREIGN, "<")) or "/site-packages/" in with_slashes(filename)
 
 
 _is_foreign = lru_cache(maxsize=4096)(is_foreign)

@@ -63,6 +63,9 @@ _UNGUARDED: Final = {
 }
 """The methods with which native libraries make connections that no audit event shows."""
 
+_ROOTED: Final = re.compile(r"(?P<option>(?:[^/]*=)?)(?P<path>(?:/|[A-Za-z]:[/\\]).*)", re.DOTALL)
+"""An absolute path of POSIX or Windows, alone or as the value of an option."""
+
 _VARYING: Final = re.compile(r"\b[0-9a-f-]{8,}\b|\d+")
 
 _active: Final[list[Containment]] = []
@@ -184,13 +187,13 @@ class Containment:
 
     def _steady(self, word: str) -> str:
         """Return a word of a command without what differs between equal runs: ids and temporary files."""
-        option, slash, rest = word.partition("/")
+        rooted = _ROOTED.fullmatch(word)
         if (
-            slash
-            and option[-1:] in {"", "="}
-            and not self._files.is_users(Path(os.path.realpath(f"/{rest}")))
+            rooted
+            and os.path.isabs(rooted["path"])  # noqa: PTH117  # beside realpath
+            and not self._files.is_users(Path(os.path.realpath(rooted["path"])))
         ):
-            return option
+            return rooted["option"]
         return _VARYING.sub("#", word)
 
     def _check_ending(self, name: str, *args: object) -> None:

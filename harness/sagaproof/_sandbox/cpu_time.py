@@ -77,11 +77,14 @@ def cpu_times(thread: int) -> CpuTimes:
 
 
 def _processor_time(thread: int, native: int) -> float:
-    """The CPU time of a thread that may end at any moment."""
+    """The CPU time of a thread that may end at any moment, or else that of the whole process."""
     try:
         if sys.platform == "linux":
             # Not `pthread_getcpuclockid`: for a thread that has ended, it reads freed memory there.
             return time.clock_gettime(~native << 3 | _THREAD_CPU_CLOCK)
         return time.clock_gettime(time.pthread_getcpuclockid(thread))
-    except (AttributeError, OSError):
+    except AttributeError:
+        # macOS and Windows have no such clock. With 0, a thread that computes would count as stalled.
+        return time.process_time()
+    except OSError:
         return 0.0

@@ -13,7 +13,7 @@ from types import FrameType
 from typing import Final
 
 from sagaproof._sandbox.asyncio_compat import thread_of
-from sagaproof._sandbox.call_sites import frames_of, stacks
+from sagaproof._sandbox.call_sites import frames_of, stacks, with_slashes
 from sagaproof._sandbox.patching import require
 
 _threads: Final[list[int]] = []
@@ -61,14 +61,15 @@ def is_idle(frame: FrameType) -> bool:
     queued = False
     for inner in frames_of(frame):
         code = inner.f_code
-        if not code.co_filename.endswith(_WAITING):
+        file = with_slashes(code.co_filename)
+        if not file.endswith(_WAITING):
             if code.co_name == "_worker":
-                return code.co_filename.endswith("concurrent/futures/thread.py")
-            if code.co_filename.endswith("aiosqlite/core.py"):
+                return file.endswith("concurrent/futures/thread.py")
+            if file.endswith("aiosqlite/core.py"):
                 return True
-            is_anyio = code.co_name == "run" and code.co_filename.endswith("anyio/_backends/_asyncio.py")
+            is_anyio = code.co_name == "run" and file.endswith("anyio/_backends/_asyncio.py")
             return queued and is_anyio and is_blocked(frame)
-        queued = queued or code.co_filename.endswith("/queue.py")
+        queued = queued or file.endswith("/queue.py")
     return False
 
 

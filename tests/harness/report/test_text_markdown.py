@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import resource
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
@@ -152,6 +151,7 @@ def test_a_summary_that_would_be_too_long_is_left_as_it_was(tmp_path: Path) -> N
 def test_a_summary_for_which_there_is_no_room_on_the_disk_leaves_the_file_as_it_was(tmp_path: Path) -> None:
     file = tmp_path / "summary.md"
     file.write_text("before\n", encoding="utf-8")
+    resource = pytest.importorskip("resource", reason="needs a POSIX system")
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (10, hard))
     try:

@@ -23,6 +23,7 @@ from typing import Final, NoReturn
 
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.idle_threads import forget_workers, idle_pools
+from sagaproof._sandbox.system_proxies import read_system_proxies, use_system_proxies
 from sagaproof._sandbox.watchdog import ThreadAlarm
 from sagaproof.errors import InternalError, SagaproofError, UsageError
 
@@ -164,11 +165,12 @@ def reap_all(dying: list[int]) -> None:
 
 
 def _fork() -> int:
-    pools = idle_pools().values()
+    pools, proxies = idle_pools().values(), read_system_proxies()
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", DeprecationWarning)  # the watchdog's thread is left behind
         process = os.fork()
     if process == 0:
+        use_system_proxies(proxies)
         for pool in filter(None, pools):
             forget_workers(pool)
     return process

@@ -9,6 +9,7 @@ import warnings
 from concurrent.futures import BrokenExecutor, Future, ProcessPoolExecutor
 from typing import Any, Final
 
+from sagaproof._sandbox.system_proxies import read_system_proxies, use_system_proxies
 from sagaproof._search.parallel.batching import Batch
 from sagaproof._search.parallel.executor import Worker
 from sagaproof.errors import UsageError
@@ -33,7 +34,8 @@ class ForkPool:
 
     def _new_executor(self) -> ProcessPoolExecutor:
         fork = multiprocessing.get_context("fork")
-        return ProcessPoolExecutor(self.workers, fork, initializer=_initialize, initargs=(self._worker,))
+        arguments = (self._worker, read_system_proxies())
+        return ProcessPoolExecutor(self.workers, fork, initializer=_initialize, initargs=arguments)
 
     def submit(self, work: str, script: str, batch: Batch) -> Future[Any]:
         """Queue a batch for the next free worker."""
@@ -82,10 +84,11 @@ def _describe_exit(code: int) -> str:
 _local: list[Worker] = []
 
 
-def _initialize(worker: Worker) -> None:
+def _initialize(worker: Worker, proxies: dict[str, Any]) -> None:
     """Initialize a worker, leaving Ctrl-C to the parent."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     gc.freeze()  # collecting inherited objects would copy all their pages
+    use_system_proxies(proxies)
     _local[:] = [worker]
     worker.runner.begin_in_fork()
 

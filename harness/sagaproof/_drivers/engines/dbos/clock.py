@@ -19,6 +19,7 @@ from types import ModuleType
 from typing import Any, Final
 
 from sagaproof._drivers.engines.dbos.compat import replacing_globals
+from sagaproof._sandbox import real_time
 from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._sandbox.idle_threads import polling
 
@@ -70,6 +71,8 @@ async def _virtual_sleep(seconds: float) -> None:
 
 
 def _now() -> float:
+    if not hasattr(time, "clock_gettime"):  # Windows
+        return real_time.time()
     return time.clock_gettime(time.CLOCK_REALTIME)
 
 
