@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Iterator, Mapping
+from functools import lru_cache
 from traceback import walk_tb
 from types import FrameType
 from typing import Any, Final
@@ -68,6 +69,7 @@ _SMTP_BEFORE_DATA: Final = frozenset({"connect", "ehlo", "helo", "starttls", "lo
 _WRAPPERS_MAX: Final = 8
 
 
+@lru_cache(maxsize=1024)  # one classification asks many times for each frame of a traceback
 def package(module: str) -> str:
     """Return the top-level package of a module; forks with the same API get the name of the original."""
     name = module.partition(".")[0]
@@ -92,7 +94,9 @@ def attribute(holder: object, *path: str) -> Any:
 def frames(error: BaseException, library: str | None = None) -> list[FrameType]:
     """Return the frames that an error passed through, outermost first; optionally those of one package."""
     found = [frame for frame, _ in walk_tb(error.__traceback__)]
-    return [entry for entry in found if library in {None, package(entry.f_globals.get("__name__") or "")}]
+    if library is None:
+        return found
+    return [entry for entry in found if package(entry.f_globals.get("__name__") or "") == library]
 
 
 def local_values(found: list[FrameType], name: str) -> list[Any]:
