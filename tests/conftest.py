@@ -22,6 +22,23 @@ LONG = Path(__file__).with_name("scenarios")
 freezegun.configure(extend_ignore_list=["kubernetes"])
 
 
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Do not import a file with only slow tests if they are deselected. Each process would pay for that."""
+    if slow.is_deselected(config.getoption("markexpr")) and collection_path in slow.whole_files():
+        return True
+    return None
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Collect without the garbage collector, which would walk the growing modules again and again."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.enable()
+
+
 @pytest.hookimpl(tryfirst=True)  # before `-m` deselects by marker
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     entries = slow.read_list()

@@ -12,6 +12,7 @@ import re
 import subprocess
 import sys
 from collections import Counter, defaultdict
+from functools import cache
 from pathlib import Path
 
 REPO = Path(__file__).parents[1]
@@ -25,6 +26,17 @@ _CACHE = re.compile(r"^@(functools\.)?(lru_)?cache\b|^from tests\.scenarios\.exp
 def read_list(path=LIST):
     """Return the listed files and test functions."""
     return {line for line in path.read_text(encoding="utf-8").splitlines() if not line.startswith("#")}
+
+
+@cache
+def whole_files():
+    """Return the paths of the files that are listed as a whole."""
+    return {REPO / entry for entry in read_list() if "::" not in entry}
+
+
+def is_deselected(markers):
+    """Return whether the expression of `-m` excludes every slow test. If in doubt, it does not."""
+    return not re.search(r"\bor\b|\(", markers) and "not slow" in markers.split(" and ")
 
 
 def file_of(nodeid):

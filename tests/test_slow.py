@@ -44,3 +44,18 @@ def test_an_entry_matches_whole_names_only():
     ]
 
     assert [slow.is_listed(nodeid, entries) for nodeid in nodeids] == [True, True, True, False, False]
+
+
+@pytest.mark.parametrize(
+    ("markers", "expected"),
+    [
+        ("not soak and not integration and not slow", True),
+        ("not slow", True),
+        ("not soak", False),
+        ("", False),
+        ("not slow and not soak or integration", False),
+        ("not (soak and not slow and seeded)", False),
+    ],
+)
+def test_files_are_left_uncollected_only_if_no_slow_test_can_be_selected(markers, expected):
+    assert slow.is_deselected(markers) is expected
