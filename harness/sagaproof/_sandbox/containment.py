@@ -207,9 +207,10 @@ class Containment:
         self._stack.callback(patches.restore)
         self._stack.enter_context(listening(FILE_EVENTS, self._on_file_event))
         self._stack.enter_context(listening(_PROCESS_EVENTS, self._on_process_event))
+        users = list(_modules_of_user())
         for module, name in _ENDINGS:
             original = getattr(module, name)
-            for owner, alias in [(module, name), *_imported_as(original)]:
+            for owner, alias in [(module, name), *_imported_as(original, users)]:
                 patches.wrap(owner, alias, partial(self._end, f"{module.__name__}.{name}"))
         patches.wrap(subprocess.Popen, "__init__", self._popen)
         patches.wrap(multiprocessing.process.BaseProcess, "start", self._start_process)
@@ -264,9 +265,13 @@ def active_containment() -> Containment | None:
     return _active[0] if _active and _active[0]._is_application is not None else None  # noqa: SLF001
 
 
-def _imported_as(function: object) -> Iterator[tuple[ModuleType, str]]:
-    """Yield the names that the user's modules have for a function, as after `from os import _exit`."""
+def _modules_of_user() -> Iterator[ModuleType]:
     for module in list(sys.modules.values()):
-        namespace = vars(module) if type(module) is ModuleType else {}
-        if not is_foreign(namespace.get("__file__") or "<"):
-            yield from ((module, name) for name, value in list(namespace.items()) if value is function)
+        if type(module) is ModuleType and not is_foreign(vars(module).get("__file__") or "<"):
+            yield module
+
+
+def _imported_as(function: object, modules: Iterable[ModuleType]) -> Iterator[tuple[ModuleType, str]]:
+    """Yield the names that these modules have for a function, as after `from os import _exit`."""
+    for module in modules:
+        yield from ((module, name) for name, value in vars(module).copy().items() if value is function)

@@ -32,6 +32,9 @@ _REAL_WAITERS: Final = frozenset(
 _clean: Final[dict[str, tuple[weakref.ref[ModuleType], int]]] = {}
 """The modules that held none of the functions. They are searched again when one of their names changes."""
 
+_installed: Final[dict[str, weakref.ref[ModuleType]]] = {}
+"""The modules of libraries that a first scan leaves alone. Each campaign would look at thousands again."""
+
 
 class Rebinding:
     """Rebinds imports (`from time import sleep`) and defaults (`sleep=time.sleep`) to the replacements.
@@ -55,11 +58,13 @@ class Rebinding:
         if len(sys.modules) == self._loaded:
             return
         first = not self._loaded
-        for name, module in list(sys.modules.items()):
-            if self._seen.get(name) is not module:  # `id` would be an audit event for each module
-                self._seen[name] = module
-                if name != "time":
-                    self._meet(name, module, first=first)
+        modules = sys.modules.copy()
+        for name, module in modules.items():
+            if first and (known := _installed.get(name)) is not None and known() is module:
+                continue
+            if self._seen.get(name) is not module and name != "time":  # `id` would be an audit event
+                self._meet(name, module, first=first)
+        self._seen.update(modules)
         self._loaded = len(sys.modules)
 
     def _meet(self, name: str, module: object, *, first: bool) -> None:
@@ -80,6 +85,8 @@ class Rebinding:
                 _clean[name] = (weakref.ref(module), _fingerprint(held))
             else:
                 _clean.pop(name, None)
+        elif isinstance(file, str) and name not in _REAL_WAITERS:
+            _installed[name] = weakref.ref(module)
 
     def restore(self) -> None:
         """Restore the real functions, including in modules that were imported meanwhile."""
@@ -114,7 +121,8 @@ def _is_searched(name: str, file: str | None) -> bool:
 
 
 def _fingerprint(held: dict[str, Any]) -> int:
-    return hash(tuple(map(id, held.values())))
+    # The hash of each identity. `id` would be an audit event for each value.
+    return hash(tuple(map(object.__hash__, held.values())))
 
 
 def _is_known_clean(name: str, module: ModuleType) -> bool:
