@@ -3,8 +3,8 @@
     ./dev check --durations=0 > /tmp/check.log
     ./dev exec python -m tests.slow /tmp/check.log
 
-The most expensive test functions are listed until the others take `KEPT_SHARE` of the time. A share, unlike
-a number of seconds, means the same on a slower or busier machine.
+The most expensive test functions are listed until the others take `KEPT_SECONDS` in the log, so take
+the log on an idle machine.
 """
 
 import argparse
@@ -17,7 +17,8 @@ from pathlib import Path
 
 REPO = Path(__file__).parents[1]
 LIST = Path(__file__).with_name("slow.txt")
-KEPT_SHARE = 0.2
+KEPT_SECONDS = 200
+"""With collection, and the phases that are too short for the log, this makes about five CPU minutes."""
 
 _DURATION = re.compile(r"^(\d+\.\d+)s (setup|call|teardown) +(.+)$", re.MULTILINE)
 _CACHE = re.compile(r"^@(functools\.)?(lru_)?cache\b|^from tests\.scenarios\.expected import", re.MULTILINE)
@@ -76,14 +77,14 @@ def seconds_by_test(log, nodeids, caches=caches_results):
     return {nodeid: own[nodeid] + shared[file_of(nodeid)] / tests_in[file_of(nodeid)] for nodeid in nodeids}
 
 
-def choose(seconds, kept_share=KEPT_SHARE):
+def choose(seconds, kept_seconds=KEPT_SECONDS):
     """Return the entries of the list, given the cost of each test."""
     costs = defaultdict(list)
     for nodeid, cost in seconds.items():
         costs[function_of(nodeid)].append(cost)
     # Rounded, so that the functions of a file with only shared costs are exactly equal and stay together.
     mean = {function: round(sum(each) / len(each), 6) for function, each in costs.items()}
-    budget, limit = kept_share * sum(seconds.values()), 0.0
+    budget, limit = kept_seconds, 0.0
     for function in sorted(mean, key=mean.get):
         budget -= sum(costs[function])
         if budget < 0:

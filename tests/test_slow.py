@@ -9,7 +9,7 @@ FAST_LOG = "".join(f"0.10s call     {nodeid}\n" for nodeid in FAST)
 
 def listed(log, nodeids, caching=()):
     seconds = slow.seconds_by_test(FAST_LOG + log, [*FAST, *nodeids], caching.__contains__)
-    return slow.choose(seconds, kept_share=0.3)
+    return slow.choose(seconds, kept_seconds=0.3 * sum(seconds.values()))
 
 
 def test_only_the_expensive_function_of_a_file_is_listed():
