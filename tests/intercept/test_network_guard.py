@@ -266,7 +266,9 @@ def proxy_that_gets_nothing(listener, greet):
         listener.settimeout(5)
         with listener.accept()[0] as plain:
             plain.settimeout(5)
-            with greet(plain) as connection, contextlib.suppress(ConnectionResetError, ssl.SSLEOFError):
+            # To read, OpenSSL may have to write, which fails if the client has gone.
+            closed = (BrokenPipeError, ConnectionResetError, ssl.SSLEOFError)
+            with greet(plain) as connection, contextlib.suppress(*closed):
                 return connection.recv(1000)
         return b""
 

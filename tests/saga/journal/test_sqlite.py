@@ -190,6 +190,10 @@ def test_a_hundred_thousand_records_are_all_there() -> None:
         assert sum(len(journal.read(f"order-{saga}")) for saga in range(1000)) == 100_000
 
 
+# Threads of pytest-xdist or of earlier tests are alive. From Python 3.15 on, this warning can fail a test.
+forks = pytest.mark.filterwarnings("ignore:This process .* is multi-threaded:DeprecationWarning")
+
+
 def _append_in_fork(journal: SqliteJournal, answers: multiprocessing.Queue[str]) -> None:
     try:
         journal.append("a", 1, STARTED)
@@ -202,6 +206,7 @@ def _append_in_fork(journal: SqliteJournal, answers: multiprocessing.Queue[str])
     os._exit(0)  # without closing the connection that is its parent's
 
 
+@forks
 def test_a_journal_is_not_carried_over_a_fork(path: Path) -> None:
     fork = multiprocessing.get_context("fork")
     answers = fork.Queue()
@@ -213,6 +218,7 @@ def test_a_journal_is_not_carried_over_a_fork(path: Path) -> None:
         assert journal.read("a") == []
 
 
+@forks
 def test_fork_is_detected_even_while_the_parent_writes(path: Path) -> None:
     """In the fork that thread is not there, and its lock is never let go of."""
     with SqliteJournal(path) as journal:
