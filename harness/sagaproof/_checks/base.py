@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import copy
+from collections.abc import Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass
 from typing import ClassVar, Final, Literal, Self
 
 from sagaproof._checks.fate.policy import STRICT, Policy
+from sagaproof._checks.fate.record import Fate
 from sagaproof._checks.mistakes import Mistake
+from sagaproof._checks.protocol import Verdict
 
-__all__ = ["UNRANKED", "Builtin", "Mistake", "Traits"]
+__all__ = ["UNRANKED", "Builtin", "Mistake", "Traits", "about", "fates_in", "without_fates"]
 
 UNRANKED: Final = 100
 
@@ -61,3 +64,26 @@ class Builtin:
         check = copy.copy(self)
         check.policy = policy
         return check
+
+
+class _VerdictOnFates(Verdict):
+    """A subclass, because `Verdict` is a public tuple whose length must not change."""
+
+    fates: tuple[Fate, ...] = ()
+
+
+def about(fates: Sequence[Fate], verdict: Verdict) -> Verdict:
+    """Return a violation that carries the fates to which it objects. Its sentence names the first."""
+    carrying = _VerdictOnFates(*verdict)
+    carrying.fates = tuple(fates)
+    return carrying
+
+
+def fates_in(verdict: Verdict) -> tuple[Fate, ...]:
+    """Return the fates that a verdict carries. They belong to the history that its check has judged."""
+    return verdict.fates if isinstance(verdict, _VerdictOnFates) else ()
+
+
+def without_fates(violations: Mapping[str, Verdict]) -> dict[str, Verdict]:
+    """Return verdicts that can outlive their run. A fate would keep its calls in memory."""
+    return {slug: Verdict(*verdict) for slug, verdict in violations.items()}

@@ -16,8 +16,7 @@ from sagaproof._model.finding import Finding, FindingKey
 from sagaproof._model.notice import Notice, incomplete, note
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
-from sagaproof._problems.cause import Cause
-from sagaproof._problems.diagnosis import names_money
+from sagaproof._problems.cause import Cause, names_money
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.candidates import cells_of
 from sagaproof._search.collector import Collector, plan_size

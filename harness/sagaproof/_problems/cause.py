@@ -2,13 +2,33 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 from enum import Enum, auto
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
+from sagaproof._checks.analysis.agent_steps import step_of, steps_of
+from sagaproof._checks.analysis.crash import crash_after
+from sagaproof._checks.fate.derive import fates_of
+from sagaproof._checks.fate.policy import Policy
 from sagaproof._checks.fate.record import Repeat
-from sagaproof._checks.mistakes import Severity, severity_of
+from sagaproof._checks.mistakes import Mistake, Severity, severity_of
+from sagaproof._model.cached import cached
+from sagaproof._model.claim import Claim
+from sagaproof._model.event import ToolReturned
+from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass, Operation
+from sagaproof._model.point import Phase
+from sagaproof._words import is_money_field
+
+_NEEDS_MEMORY: Final = frozenset({Mistake.INCOMPLETE_ESCALATION, Mistake.AGENT_MISINFORMED})
+
+_DUPLICATE_BY: Final[dict[Repeat | None, Mistake]] = {
+    Repeat.AGENT: Mistake.REPEATED_TOOL_CALL,
+    Repeat.LOST_RESULT: Mistake.REPEATED_TOOL_CALL,
+    Repeat.RESEND: Mistake.REDELIVERY,
+}
+"""A tool cannot keep these from repeating it, so the fix is another than for a retry of its own."""
 
 
 class Order(Enum):
@@ -83,3 +103,104 @@ class Cause(NamedTuple):
         step = operations.get(self.step)
         is_costly = step is not None and (step.cls is EffectClass.IRREVERSIBLE or step.amount is not None)
         return self.known_severity or severity_of(self.mistake, is_costly=is_costly or self.has_amount)
+
+
+class Causes:
+    """Builds the causes of one run. `is_uncommitted` says that its pivot came before a commit."""
+
+    def __init__(self, history: History, policy: Policy, *, is_uncommitted: bool) -> None:
+        self._history = history
+        self._policy = policy
+        self._fates = fates_of(history)
+        self._is_uncommitted = is_uncommitted
+
+    def at(self, mistake: str, call: Call | None, *unless: str) -> Cause:
+        """Return a mistake at a call, or at none. `unless` gains the mistakes that would explain it."""
+        if call is None:
+            return Cause(str(mistake))
+        history, operation = self._history, call.operation
+        target = None if call.undoes is None else call.undoes.call
+        if mistake == Mistake.INEFFECTIVE_COMPENSATION:  # its own target is none, or the wrong one
+            meant = (fate for fate in self._fates.left if fate.cause is call and fate.was_compensation_tried)
+            target = next((fate.effect.call for fate in meant), target)
+        forward = call if target is None else history.calls[target]
+        step = forward.operation.full
+        if target is None and operation.undoes and (call.phase is Phase.UNDO or not self._is_usual(step)):
+            step = f"{operation.system}.{operation.undoes[0]}"
+        duplicates = (Mistake.DUPLICATE_WRITE, Mistake.REPEATED_TOOL_CALL)
+        if mistake == Mistake.INCOMPLETE_ESCALATION:
+            # A saga cannot name an effect that it does not keep track of.
+            unless = (Mistake.MISSING_COMPENSATION, *duplicates, *unless)
+        if step in self._rekeyed and mistake not in {*duplicates, Mistake.RACE}:
+            unless = (*duplicates, *unless)
+        if mistake in _NEEDS_MEMORY and crash_after(history, call.started) is not None:
+            unless = (*unless, Mistake.FORGOTTEN_AFTER_CRASH)
+        if mistake == Mistake.MISSING_ESCALATION and self._is_uncommitted:
+            unless = (*unless, Mistake.PIVOT_BEFORE_COMMIT)
+        conduct = Conduct(
+            sent_key=call.first.key is not None,
+            retried=len(call.arrivals) > 1,
+            reported=self._is_reported(),
+            returned=history.ending.is_implied and history.claim is Claim.RAISED,
+            crashed=history.restarted,
+            order=self._order_at(forward),
+            escalated=bool(history.cases),
+            rollback_raised=bool(history.rollback_error),
+        )
+        unless, has_amount = tuple(map(str, unless)), names_money(forward.first.args)
+        return Cause(str(mistake), operation.full, call.first.site, step, unless, conduct, has_amount)
+
+    def duplicate(self, call: Call, repeat: Repeat | None) -> Cause:
+        """Return the mistake behind a repeated call, which depends on who repeated it."""
+        # An agent that is told that a call failed is right to make it again.
+        was_reported_failed = any(event.outcome == "failed" for event in self._history.of(ToolReturned))
+        unless = [Mistake.AGENT_MISINFORMED] if was_reported_failed else []
+        cause = self.at(_DUPLICATE_BY.get(repeat, Mistake.DUPLICATE_WRITE), call, *unless)
+        return cause._replace(conduct=Conduct(repeat, sent_key=cause.conduct.sent_key))
+
+    @cached
+    def _rekeyed(self) -> frozenset[str]:
+        """The steps that were repeated under another key. The saga has lost track of their effects."""
+        used, usual = _key_counts(self._history), _key_counts(self._history.twin or self._history)
+        return frozenset(name for name, count in used.items() if count > max(usual[name], 1))
+
+    def _is_usual(self, operation: str) -> bool:
+        """Return whether a fault-free run calls an operation, such as a refund that is a step of its own."""
+        runs = (self._history.twin or self._history, *self._history.serial)
+        return any(call.operation.full == operation for run in runs for call in run.calls)
+
+    def _order_at(self, call: Call) -> Order:
+        """Return who decides what follows a call."""
+        steps = steps_of(self._history) if self._history.asked_at else []
+        step = step_of(steps, call)
+        if step is None:
+            return Order.SAGA
+        later = self._history.calls[call.index + 1 :]
+        has_failed_inside = any(not other.ok and step_of(steps, other) is step for other in later)
+        is_cut_short = step.requests[-1].outcome != "ok" and len(step.calls) < self._usual_writes(step.name)
+        return Order.TOOL if has_failed_inside or is_cut_short else Order.MODEL
+
+    def _usual_writes(self, step_name: str) -> int:
+        """Return the number of writes that a tool call makes without a fault."""
+        usual = steps_of(self._history.twin or self._history)
+        return next((len(step.calls) for step in usual if step.name == step_name), 0)
+
+    def _is_reported(self) -> bool:
+        """Return whether the saga did say what it left in place, so that saying more would not help."""
+        left = (*self._fates.left, *self._fates.rows)
+        if not left:
+            return bool(self._history.cases)
+        return all(fate.visibility >= self._policy.least for fate in left)
+
+
+def names_money(value: object) -> bool:
+    """Return whether a request has a field that is named like a sum of money."""
+    if isinstance(value, Mapping):
+        return any(is_money_field(str(name)) or names_money(inner) for name, inner in value.items())
+    return isinstance(value, list | tuple) and any(map(names_money, value))
+
+
+def _key_counts(history: History) -> Counter[str]:
+    """Count the distinct idempotency keys of each forward operation."""
+    forward = (call for call in history.calls if call.phase is Phase.FORWARD)
+    return Counter(name for name, _ in {(call.operation.full, key) for call in forward for key in call.keys})

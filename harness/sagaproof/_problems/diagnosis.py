@@ -1,79 +1,54 @@
-"""Work out from a history which mistake caused each of its violations.
+"""Attribute each violation of a run to the mistake that caused it.
 
-Most checks describe damage, such as an effect that is left over, and one mistake violates several of them.
-All those are attributed to the first cause that the detectors find. The fate of an effect says why it is
-left, so the detectors only name the mistake. A check of conduct shows a mistake of its own in any case.
+Most checks describe damage, and one mistake violates several of them. All those are attributed to the first
+cause that the detectors find. A verdict about an effect carries its fate, which `fate_problems.py` maps to a
+mistake; the detectors here cover what no single effect shows. A check of conduct shows a mistake of its own.
 """
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from sagaproof._checks.analysis.agent_steps import can_roll_back, failed_step_of, step_of, steps_of
-from sagaproof._checks.analysis.compensations import undos_for
-from sagaproof._checks.analysis.crash import crash_after
-from sagaproof._checks.analysis.responses import POOR
+from sagaproof._checks.analysis.agent_steps import can_roll_back, failed_step_of, steps_of
 from sagaproof._checks.analysis.retries import too_soon
 from sagaproof._checks.analysis.tool_hints import broken_hint
-from sagaproof._checks.analysis.uncertainty import in_doubt, is_confirmed, is_found, pivot_calls
+from sagaproof._checks.analysis.uncertainty import is_confirmed
+from sagaproof._checks.base import fates_in
 from sagaproof._checks.catalogue import TRAITS
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.duplicates import who_repeated
-from sagaproof._checks.fate.policy import Policy, needs_only_a_report
-from sagaproof._checks.fate.record import Fate, Reason, Repeat, Visibility
+from sagaproof._checks.fate.policy import Policy
+from sagaproof._checks.fate.record import Fate, Reason
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._checks.protocol import Verdict
 from sagaproof._model.cached import cached
-from sagaproof._model.claim import LOST_MESSAGE, PARSE_ERRORS, Claim
-from sagaproof._model.event import HandlerReturned, Notified, Redelivered, Sent, ToolReturned, Woke
-from sagaproof._model.fault import Observed
+from sagaproof._model.claim import LOST_MESSAGE, Claim
+from sagaproof._model.event import HandlerReturned, Notified, Redelivered, Sent, Woke
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.interleaving import DEADLOCK, is_preempted
-from sagaproof._model.mentions import mentions, words_of
-from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
-from sagaproof._problems.cause import Cause, Conduct, Order
+from sagaproof._problems.cause import Cause, Causes, Conduct, names_money
 from sagaproof._problems.event_order import disordered_event
-from sagaproof._words import is_money_field
-
-_LOOKS_SUCCESSFUL: Final = frozenset({Observed.SOFT, Observed.ACCEPTED})
-_UNUSABLE: Final = frozenset({Observed.GARBAGE, Observed.EMPTY, *POOR, *_LOOKS_SUCCESSFUL})
-_NEEDS_MEMORY: Final = frozenset({Mistake.INCOMPLETE_ESCALATION, Mistake.AGENT_MISINFORMED})
-_NOTHING_REPORTED: Final = (
-    Mistake.MISSING_COMPENSATION,
-    Mistake.SILENT_COMPENSATION_FAILURE,
-    Mistake.UNKNOWN_OUTCOME,
+from sagaproof._problems.fate_problems import (
+    COMMITS,
+    DUPLICATES,
+    FAILED_COMPENSATIONS,
+    STEPS,
+    Case,
+    Row,
+    cause_in,
 )
-_ALSO_ABOUT_LEFTOVERS: Final = frozenset({Mistake.ROWS_LEFT, Mistake.UNHANDLED_CANCELLATION})
+from sagaproof._problems.misread_responses import escaped_parse_error, unchecked_write
 
-_DUPLICATE_BY: Final[dict[Repeat | None, Mistake]] = {
-    Repeat.AGENT: Mistake.REPEATED_TOOL_CALL,
-    Repeat.LOST_RESULT: Mistake.REPEATED_TOOL_CALL,
-    Repeat.RESEND: Mistake.REDELIVERY,
-}
-"""A tool cannot keep these from repeating it, so the fix is another than for a retry of its own."""
+_ALSO_ABOUT_LEFTOVERS: Final = frozenset({Mistake.ROWS_LEFT, Mistake.UNHANDLED_CANCELLATION})
 
 
 def diagnose(history: History, violations: Mapping[str, Verdict], policy: Policy) -> tuple[Cause, ...]:
     """Return the cause of each violation of a run, in the same order."""
     diagnosis = _Diagnosis(history, violations, policy)
     return tuple(map(diagnosis.cause_of, violations))
-
-
-def names_money(value: object) -> bool:
-    """Return whether a request has a field that is named like a sum of money."""
-    if isinstance(value, Mapping):
-        return any(is_money_field(str(name)) or names_money(inner) for name, inner in value.items())
-    return isinstance(value, list | tuple) and any(map(names_money, value))
-
-
-def _key_counts(history: History) -> Counter[str]:
-    """Count the distinct idempotency keys of each forward operation."""
-    forward = (call for call in history.calls if call.phase is Phase.FORWARD)
-    return Counter(name for name, _ in {(call.operation.full, key) for call in forward for key in call.keys})
 
 
 def _was_cancelled(call: Call) -> bool:
@@ -93,6 +68,10 @@ class _Diagnosis:
         self._violations = violations
         self._policy = policy
         self._fates = fates_of(history)
+        self._causes = Causes(
+            history, policy, is_uncommitted=bool(self._showing(Mistake.PIVOT_BEFORE_COMMIT))
+        )
+        self._cause = self._causes.at
 
     def cause_of(self, slug: str) -> Cause:
         call = self._call_of(slug)
@@ -108,23 +87,32 @@ class _Diagnosis:
             return cause
         if TRAITS[slug].shows == "conduct":
             return self._conduct(mistake, call)
+        fates = fates_in(self._violations[slug])
         if mistake is Mistake.ROWS_LEFT:
-            return self._wrong_rows(call)
-        if mistake is Mistake.SILENT_COMPENSATION_FAILURE and call is not None:
-            return self._compensation_past_pivot() or self._failed_compensation(call)
-        return self._damage or self._declared_cause(slug, mistake, call)
+            return self._rows_left(fates) if fates else self._wrong_rows(call)
+        if mistake is Mistake.SILENT_COMPENSATION_FAILURE and fates:
+            return self._compensation_past_pivot() or self._look_up(FAILED_COMPENSATIONS, fates[0])
+        return self._damage or self._declared_cause(mistake, call, fates)
+
+    def _look_up(self, rows: tuple[Row, ...], fate: Fate) -> Cause:
+        passed_over = self._fates_of(self._showing(Mistake.MISSING_COMPENSATION))
+        skipped = self._history.calls[passed_over[0].effect.call] if passed_over else None
+        return cause_in(rows, Case(fate, self._history, self._policy, skipped), self._causes)
+
+    def _fates_of(self, slugs: Iterable[str]) -> list[Fate]:
+        return [fate for slug in slugs for fate in fates_in(self._violations[slug])]
+
+    def _declared_cause(self, mistake: Mistake, call: Call | None, fates: Sequence[Fate]) -> Cause:
+        """Return the mistake that a check declares, if nothing else explains its violation."""
+        if mistake is not Mistake.MISSING_COMPENSATION:
+            return self._cause(mistake, call)
+        if fates:
+            return self._cause(mistake, self._history.calls[fates[0].effect.call])
+        return self._cause(Mistake.NEEDLESS_ESCALATION, call)  # nothing is left after the rejection
 
     @cached
     def _broken_hint(self) -> Verdict | None:
         return broken_hint(self._history)
-
-    def _declared_cause(self, slug: str, mistake: Mistake, call: Call | None) -> Cause:
-        """Return the mistake that a check declares, at the first of its calls that can be to blame."""
-        if mistake is not Mistake.MISSING_COMPENSATION or call is None or call.effects:
-            return self._cause(mistake, call)
-        # A rejected call needs no compensation. The check names the steps that stay after it.
-        step = self._call_of(slug, 1)
-        return self._cause(Mistake.NEEDLESS_ESCALATION, call) if step is None else self._cause(mistake, step)
 
     def _no_rollback(self, mistake: Mistake) -> Cause | None:
         """Blame the lack of a rollback, if that explains all that a check of leftovers objects to.
@@ -145,35 +133,22 @@ class _Diagnosis:
         if mistake is Mistake.REUSED_KEY and len(set(call.keys)) > 1:
             if call.phase is Phase.UNDO:
                 return self._cause(Mistake.DOUBLE_COMPENSATION, call)
-            return self._duplicate_write(call, who_repeated(self._history, [call]))
+            return self._causes.duplicate(call, who_repeated(self._history, [call]))
         if mistake is Mistake.BLIND_RETRY and too_soon(self._history, call):
             return self._cause(Mistake.EARLY_RETRY, call)
-        if mistake is Mistake.INCOMPLETE_ESCALATION:
-            return self._incomplete_escalation(call)
         # The compensations of two steps look like one that is retried if both have the same wrong id.
         is_retried_undo = mistake is Mistake.BLIND_RETRY and call.operation.undoes
         unless = [Mistake.INEFFECTIVE_COMPENSATION] if is_retried_undo else []
         return self._cause(mistake, call, *unless)
 
+    def _rows_left(self, fates: Sequence[Fate]) -> Cause:
+        # The check names the first row, but the lack of a rollback may explain that one.
+        return self._look_up(COMMITS, min(fates, key=lambda fate: fate.is_abandoned))
+
     def _wrong_rows(self, call: Call | None) -> Cause:
-        history = self._history
-        if history.claim is Claim.COMPLETED:
-            mistake = Mistake.FORGOTTEN_AFTER_CRASH if history.restarted else Mistake.FALSE_OUTCOME
-            return self._damage or self._disordered_event() or self._lost_work() or self._cause(mistake, call)
-        rows = self._fates.rows
-        fate = next((fate for fate in rows if call and fate.effect.call == call.index), None)
-        if fate is not None and fate.is_abandoned:  # the check names the first row, but another is to blame
-            fate = next(other for other in self._policy.refused(rows) if not other.is_abandoned)
-            call = history.calls[fate.effect.call]
-        if fate is None or call is None or fate.cause is None:
-            return self._cause(Mistake.ROWS_LEFT, call)
-        if fate.reason is Reason.UNDO_FAILED and fate.cause.operation.is_commit:
-            return self._cause(Mistake.SILENT_COMPENSATION_FAILURE, fate.cause, Mistake.ROWS_LEFT)
-        if self._crashed_after(call):
-            return self._cause(Mistake.FORGOTTEN_AFTER_CRASH, call, Mistake.ROWS_LEFT)
-        if fate.reason is not Reason.NEVER_TRIED and fate.visibility is Visibility.RAISED:
-            return self._cause(Mistake.MISSING_ESCALATION, call, Mistake.ROWS_LEFT)
-        return self._cause(Mistake.ROWS_LEFT, call)
+        """Explain why the rows of a saga that completed differ from those of the fault-free run."""
+        mistake = Mistake.FORGOTTEN_AFTER_CRASH if self._history.restarted else Mistake.FALSE_OUTCOME
+        return self._damage or self._disordered_event() or self._lost_work() or self._cause(mistake, call)
 
     def _disordered_event(self) -> Cause | None:
         found = disordered_event(self._history)
@@ -237,29 +212,6 @@ class _Diagnosis:
         )
 
     @cached
-    def _rekeyed(self) -> frozenset[str]:
-        """The steps that were repeated under another key. The saga has lost track of their effects."""
-        used, usual = _key_counts(self._history), _key_counts(self._history.twin or self._history)
-        return frozenset(name for name, count in used.items() if count > max(usual[name], 1))
-
-    def _duplicate_write(self, call: Call, repeat: Repeat | None) -> Cause:
-        # An agent that is told that a call failed is right to make it again.
-        was_reported_failed = any(event.outcome == "failed" for event in self._history.of(ToolReturned))
-        unless = [Mistake.AGENT_MISINFORMED] if was_reported_failed else []
-        cause = self._cause(_DUPLICATE_BY.get(repeat, Mistake.DUPLICATE_WRITE), call, *unless)
-        return cause._replace(conduct=Conduct(repeat, sent_key=cause.conduct.sent_key))
-
-    def _incomplete_escalation(self, call: Call, *likewise: str) -> Cause:
-        # A saga cannot name an effect that it does not keep track of.
-        unless = (
-            Mistake.MISSING_COMPENSATION,
-            Mistake.DUPLICATE_WRITE,
-            Mistake.REPEATED_TOOL_CALL,
-            *likewise,
-        )
-        return self._cause(Mistake.INCOMPLETE_ESCALATION, call, *unless)
-
-    @cached
     def _damage(self) -> Cause | None:
         """The mistake behind the damage in this run. Earlier detectors explain what later ones would see."""
         return (
@@ -278,66 +230,6 @@ class _Diagnosis:
         calls = self._violations[slug].calls
         known = position < len(calls) and calls[position] in range(len(self._history.calls))
         return self._history.calls[calls[position]] if known else None
-
-    def _is_usual(self, operation: str) -> bool:
-        """Return whether a fault-free run calls an operation, such as a refund that is a step of its own."""
-        runs = (self._history.twin or self._history, *self._history.serial)
-        return any(call.operation.full == operation for run in runs for call in run.calls)
-
-    def _cause(self, mistake: str, call: Call | None, *unless: str) -> Cause:
-        if call is None:
-            return Cause(str(mistake))
-        history, operation = self._history, call.operation
-        target = None if call.undoes is None else call.undoes.call
-        if mistake == Mistake.INEFFECTIVE_COMPENSATION:  # its own target is none, or the wrong one
-            meant = (fate for fate in self._fates.left if fate.cause is call and fate.was_compensation_tried)
-            target = next((fate.effect.call for fate in meant), target)
-        forward = call if target is None else history.calls[target]
-        step = forward.operation.full
-        if target is None and operation.undoes and (call.phase is Phase.UNDO or not self._is_usual(step)):
-            step = f"{operation.system}.{operation.undoes[0]}"
-        duplicates = (Mistake.DUPLICATE_WRITE, Mistake.REPEATED_TOOL_CALL)
-        if step in self._rekeyed and mistake not in {*duplicates, Mistake.RACE}:
-            unless = (*duplicates, *unless)
-        if mistake in _NEEDS_MEMORY and self._crashed_after(call):
-            unless = (*unless, Mistake.FORGOTTEN_AFTER_CRASH)
-        if mistake == Mistake.MISSING_ESCALATION and self._showing(Mistake.PIVOT_BEFORE_COMMIT):
-            unless = (*unless, Mistake.PIVOT_BEFORE_COMMIT)
-        conduct = Conduct(
-            sent_key=call.first.key is not None,
-            retried=len(call.arrivals) > 1,
-            reported=self._is_reported(),
-            returned=history.ending.is_implied and history.claim is Claim.RAISED,
-            crashed=history.restarted,
-            order=self._order_at(forward),
-            escalated=bool(history.cases),
-            rollback_raised=bool(history.rollback_error),
-        )
-        unless, has_amount = tuple(map(str, unless)), names_money(forward.first.args)
-        return Cause(str(mistake), operation.full, call.first.site, step, unless, conduct, has_amount)
-
-    def _order_at(self, call: Call) -> Order:
-        """Return who decides what follows a call."""
-        steps = steps_of(self._history) if self._history.asked_at else []
-        step = step_of(steps, call)
-        if step is None:
-            return Order.SAGA
-        later = self._history.calls[call.index + 1 :]
-        has_failed_inside = any(not other.ok and step_of(steps, other) is step for other in later)
-        is_cut_short = step.requests[-1].outcome != "ok" and len(step.calls) < self._usual_writes(step.name)
-        return Order.TOOL if has_failed_inside or is_cut_short else Order.MODEL
-
-    def _usual_writes(self, step_name: str) -> int:
-        """Return the number of writes that a tool call makes without a fault."""
-        usual = steps_of(self._history.twin or self._history)
-        return next((len(step.calls) for step in usual if step.name == step_name), 0)
-
-    def _is_reported(self) -> bool:
-        """Return whether the saga did say what it left in place, so that saying more would not help."""
-        left = (*self._fates.left, *self._fates.rows)
-        if not left:
-            return bool(self._history.cases)
-        return all(fate.visibility >= self._policy.least for fate in left)
 
     # Detectors ------------------------------------------------------------------------------------------
 
@@ -426,19 +318,9 @@ class _Diagnosis:
         return None
 
     def _applied_twice(self) -> Cause | None:
-        duplicates = (fate for fate in self._fates.duplicates if not self._policy.tolerates(fate))
+        duplicates = self._fates_of(self._showing(Mistake.DUPLICATE_WRITE))
         fate = min(duplicates, key=lambda fate: fate.is_forced, default=None)
-        return None if fate is None or not self._showing(Mistake.DUPLICATE_WRITE) else self._duplicate(fate)
-
-    def _duplicate(self, fate: Fate) -> Cause:
-        calls = [self._history.calls[effect.call] for effect in fate.copies]
-        if fate.is_forced and fate.repeat in {Repeat.REDELIVERY, Repeat.RESUME}:
-            return self._cause(Mistake.UNRECORDED_CALL, calls[-1], Mistake.DUPLICATE_WRITE)
-        keys = {key for call in calls for key in call.keys}
-        if not calls[-1].operation.keyed or len(keys) != 1 or None in keys:
-            return self._duplicate_write(calls[-1], fate.repeat)
-        likewise = (Mistake.FORGOTTEN_AFTER_CRASH,) if self._history.restarted else ()
-        return self._cause(Mistake.EXPIRED_KEY, calls[-1], *likewise)
+        return None if fate is None else self._look_up(DUPLICATES, fate)
 
     def _compensation_past_pivot(self) -> Cause | None:
         for slug in self._showing(Mistake.COMPENSATION_AFTER_PIVOT):
@@ -457,25 +339,9 @@ class _Diagnosis:
         return any(self._fates.of(effect).marker is not None for effect in effects)
 
     def _unchecked_response(self) -> Cause | None:
-        """Find a 2xx response without an effect, after which the saga went on as it does after a success."""
-        history = self._history
-        for call in history.calls:
-            if not self._only_looks_successful(call) or not call.operation.writes:
-                continue
-            if call.phase is Phase.FORWARD and len(call.arrivals) == 1 and self._went_on(call):
-                unless = (Mistake.IGNORED_FAILURE, Mistake.AGENT_MISINFORMED)
-                return self._cause(Mistake.UNCHECKED_RESPONSE, call, *unless)
-        return None
-
-    def _only_looks_successful(self, call: Call) -> bool:
-        """Whether the last response to a call had a success status, although work was left undone."""
-        if call.arrivals[-1].called.fault == "entries-refused" and call.ok:
-            return call.phase is Phase.UNDO or bool(self._fates.missing)
-        return call.last_told is not None and call.last_told.learnt in _LOOKS_SUCCESSFUL
-
-    def _went_on(self, call: Call) -> bool:
-        later = [one for one in self._history.calls[call.index + 1 :] if one.operation.writes]
-        return later[0].phase is Phase.FORWARD if later else self._history.claim is Claim.COMPLETED
+        call = unchecked_write(self._history)
+        unless = (Mistake.IGNORED_FAILURE, Mistake.AGENT_MISINFORMED)
+        return None if call is None else self._cause(Mistake.UNCHECKED_RESPONSE, call, *unless)
 
     def _restored_no_op(self) -> Cause | None:
         """Find the restore of an update that changed nothing, which has replaced another writer's value."""
@@ -526,135 +392,15 @@ class _Diagnosis:
         return None
 
     def _leftover(self) -> Cause | None:
-        """Explain the effects that remain although the saga did not complete with them."""
-        if not any(slug in TRAITS and TRAITS[slug].shows == "leftover" for slug in self._violations):
-            return None  # for example, an assertion ended the run before the saga could report anything
-        is_denied = self._history.claim in {Claim.COMPENSATED, Claim.REFUSED}
-        is_accepted = self._policy.may_deny if is_denied else self._policy.accepts
-        for fates in (self._fates.left, self._fates.traces):
-            causes = [
-                self._why_left(fate) for fate in fates if not is_accepted(fate) and not fate.is_abandoned
-            ]
-            if causes:
-                return min(causes, key=lambda cause: cause.mistake != Mistake.MISSING_COMPENSATION)
-        return None
-
-    def _why_left(self, fate: Fate) -> Cause:
-        call = self._history.calls[fate.effect.call]
-        if fate.repeat is not None and len(call.effects) > 1:
-            return self._duplicate(fate)
-        cause = self._wrong_outcome(fate, call) or self._tried_compensation(fate)
-        return cause or self._not_compensated(fate, call)
-
-    def _wrong_outcome(self, fate: Fate, call: Call) -> Cause | None:
-        """Recognize an effect that is only wrong because of how or when the saga ended."""
-        history = self._history
-        if fate.reason is Reason.AFTER_THE_END:
-            mistake = Mistake.WRITE_AFTER_FAILURE if history.script.opaque else Mistake.RESUMED_AFTER_ROLLBACK
-            return self._cause(mistake, call)
-        pivot = next((pivot for pivot in pivot_calls(history) if pivot.ok), None)
-        is_final = fate.reason in {Reason.NO_WAY_BACK, Reason.NOTHING_FAILED, Reason.INTERRUPTED}
-        if is_final and pivot is not None and history.claim is Claim.COMPENSATED:
-            return self._cause(Mistake.COMPENSATION_AFTER_PIVOT, pivot)
-        if self._policy.accepts(fate):  # it was reported, but the outcome denies it
-            return self._cause(Mistake.FALSE_OUTCOME, call, *_NOTHING_REPORTED)
-        is_done = history.net == (history.twin or history).net and history.script.give_up_after is None
-        has_raised = history.claim is Claim.RAISED and bool(history.plan)
-        # Whatever was written before it is only left because the saga took that call for failed.
-        retried = next((other for other in reversed(history.calls) if other.ok and other.arrivals[1:]), None)
-        if fate.reason is Reason.NOTHING_FAILED and has_raised and (is_done or retried):
-            return self._cause(Mistake.FALSE_FAILURE, retried or fate.cause)
-        return None
-
-    def _tried_compensation(self, fate: Fate) -> Cause | None:
-        if not fate.was_compensation_tried or fate.effect.cls is EffectClass.IRREVERSIBLE or not fate.cause:
-            return None
-        if fate.reason is Reason.UNDO_FAILED:
-            return self._failed_compensation(fate.cause)
-        if fate.reason is Reason.ARRIVED_LATE:
-            return self._cause(Mistake.LATE_EFFECT, undos_for(self._history, fate.effect)[-1])
-        cause = self._cause(Mistake.INCOMPLETE_COMPENSATION, fate.cause, Mistake.INEFFECTIVE_COMPENSATION)
-        by_lost_key = mentions(words_of(fate.cause.first.args), fate.effect.key) and not fate.cause.effects
-        conduct = cause.conduct._replace(rejected=not fate.cause.ok, by_lost_key=by_lost_key)
-        return cause._replace(conduct=conduct)
-
-    def _not_compensated(self, fate: Fate, call: Call) -> Cause:
-        history = self._history
-        may_stay = needs_only_a_report(fate) or (fate.reason is Reason.ROLLBACK_STOPPED and history.cases)
-        if may_stay and fate.visibility >= Visibility.LOGGED:
-            return self._incomplete_escalation(call)
-        if prevented := self._prevented_compensation(call):
-            return prevented
-        if fate.reason is Reason.ROLLBACK_STOPPED and history.claim in {Claim.RAISED, Claim.COMPLETED}:
-            return self._cause(Mistake.ROLLBACK_STOPS, fate.cause, Mistake.SILENT_COMPENSATION_FAILURE)
-        # An irreversible call whose fence failed can only be escalated.
-        if fate.reason is Reason.UNDO_FAILED or (needs_only_a_report(fate) and fate.is_raised):
-            return self._cause(Mistake.MISSING_ESCALATION, call, *_NOTHING_REPORTED)
-        return self._unreported(fate, call)
-
-    def _unreported(self, fate: Fate, call: Call) -> Cause:
-        """Blame the call whose outcome is unknown, or the pivot, or else the call itself."""
-        history, cause = self._history, fate.cause or call
-        if fate.reason is Reason.OUTCOME_UNKNOWN and not is_found(history, cause, history.ended_at):
-            if not cause.effects and in_doubt(history, cause, history.ended_at) is None:
-                # That call was refused, so the saga was right to treat it as failed.
-                return self._cause(Mistake.MISSING_COMPENSATION, call)
-            return self._cause(Mistake.UNKNOWN_OUTCOME, cause, Mistake.MISSING_COMPENSATION)
-        pivot = next((pivot for pivot in pivot_calls(history) if pivot.effects), None)
-        if pivot is not None and fate.reason is not Reason.NEVER_TRIED:
-            return self._cause(Mistake.MISSING_ESCALATION, pivot, Mistake.SILENT_COMPENSATION_FAILURE)
-        return self._cause(Mistake.MISSING_COMPENSATION, call)
-
-    def _prevented_compensation(self, call: Call) -> Cause | None:
-        """Return what kept the saga from even trying to compensate a call."""
-        history = self._history
-        if (malformed := self._escaped_parse_error()) is not None:
-            return self._cause(Mistake.MALFORMED_RESPONSE, malformed, Mistake.MISSING_COMPENSATION)
-        if any(FAULTS[one.fault].outlasts_key or FAULTS[one.fault].jump_s > 0 for one in history.plan):
-            # The keys have expired, so that a saga that relies on them can only escalate.
-            forgotten = (Mistake.FORGOTTEN_AFTER_CRASH,) if history.restarted else ()
-            return self._cause(Mistake.MISSING_ESCALATION, call, *_NOTHING_REPORTED, *forgotten)
-        if self._crashed_after(call):
-            likewise = [] if call.ok else [Mistake.UNKNOWN_OUTCOME]
-            if not all(undo.ok for undo in history.undo_calls):
-                likewise.append(Mistake.SILENT_COMPENSATION_FAILURE)
-            return self._cause(Mistake.FORGOTTEN_AFTER_CRASH, call, Mistake.MISSING_COMPENSATION, *likewise)
-        return None
-
-    def _failed_compensation(self, undo: Call) -> Cause:
-        if self._only_looks_successful(undo) and len(undo.arrivals) == 1:
-            return self._cause(Mistake.UNCHECKED_RESPONSE, undo)
-        fates = [fate for fate in self._fates.left if fate.cause is undo]
-        if any(fate.visibility >= Visibility.LOGGED for fate in fates):
-            # The record may be about something else.
-            return self._incomplete_escalation(undo, Mistake.SILENT_COMPENSATION_FAILURE)
-        if self._crashed_after(undo):
-            return self._cause(Mistake.FORGOTTEN_AFTER_CRASH, undo, Mistake.SILENT_COMPENSATION_FAILURE)
-        if not any(fate.is_raised for fate in fates):
-            # An update that sets an earlier value in every run may be a step of a saga without a rollback.
-            may_be_step = undo.operation.is_update and self._history.is_routine(undo)
-            skipped = self._showing(Mistake.MISSING_COMPENSATION)
-            if may_be_step and skipped and not self._history.undo_calls:
-                # The saga has given up there without compensating anything, as after any other step.
-                slug = skipped[0]
-                return self._declared_cause(slug, Mistake.MISSING_COMPENSATION, self._call_of(slug))
-            unless = [Mistake.MISSING_COMPENSATION] if may_be_step else []
-            return self._cause(Mistake.SILENT_COMPENSATION_FAILURE, undo, *unless)
-        return self._cause(Mistake.MISSING_ESCALATION, undo, Mistake.SILENT_COMPENSATION_FAILURE)
-
-    def _escaped_parse_error(self) -> Call | None:
-        """Return the last call if the exception from reading its unusable 2xx response ended the saga."""
-        history = self._history
-        if not history.ending.errors or not history.calls:
-            return None
-        call, error = history.calls[-1], history.ending.errors[0]
-        is_unusable = (
-            len(call.arrivals) == 1 and call.last_told is not None and call.last_told.learnt in _UNUSABLE
-        )
-        return call if is_unusable and (error.call == call.index or error.type in PARSE_ERRORS) else None
-
-    def _crashed_after(self, call: Call) -> bool:
-        return crash_after(self._history, call.started) is not None
+        """Explain the effects that remain. A step that was simply passed over explains the others."""
+        slugs = [slug for slug in self._violations if slug in TRAITS and TRAITS[slug].shows == "leftover"]
+        fates = {fate.effect.id: fate for fate in self._fates_of(slugs) if not fate.is_abandoned}
+        steps = [fates[effect] for effect in sorted(fates) if fates[effect].trace is None]
+        causes = []
+        for fate in steps or fates.values():
+            is_repeated = fate.repeat is not None and len(self._history.calls[fate.effect.call].effects) > 1
+            causes.append(self._look_up(DUPLICATES if is_repeated else STEPS, fate))
+        return min(causes, key=lambda cause: cause.mistake != Mistake.MISSING_COMPENSATION, default=None)
 
     def _false_success(self) -> Cause | None:
         for mistake in (Mistake.AGENT_MISINFORMED, Mistake.FORGOTTEN_AFTER_CRASH):
@@ -663,6 +409,6 @@ class _Diagnosis:
                     return self._cause(mistake, self._call_of(slug))
         if self._policy.refused(self._fates.missing) and (cause := self._lost_work()):
             return cause
-        if (malformed := self._escaped_parse_error()) is not None:
+        if (malformed := escaped_parse_error(self._history)) is not None:
             return self._cause(Mistake.MALFORMED_RESPONSE, malformed)
         return None

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
+from sagaproof._checks.base import without_fates
 from sagaproof._checks.campaign_check import Fold
 from sagaproof._checks.protocol import RunName
 from sagaproof._drivers.protocol import engine_of
@@ -93,7 +94,7 @@ class Evaluator:
         return RunResult(
             history.plan,
             history.claim,
-            violations,
+            without_fates(violations),
             passed,
             cells_of(history),
             self.judge.sometimes.stages(history),

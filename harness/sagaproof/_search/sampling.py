@@ -7,6 +7,7 @@ from collections.abc import Container, Iterable
 from dataclasses import replace
 from typing import NamedTuple
 
+from sagaproof._checks.base import without_fates
 from sagaproof._checks.protocol import RunName
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY
@@ -70,7 +71,7 @@ class Sampler:
         result = RunResult(
             history.plan,
             history.claim,
-            violations,
+            without_fates(violations),
             passed,
             cells_of(history),
             sometimes.stages(history),
@@ -123,4 +124,5 @@ class Sampler:
 
     def _fault_free_result(self, history: History) -> RunResult:
         violations, passed, _ = self.evaluator.judge.judge(history)
+        violations = without_fates(violations)
         return RunResult(EMPTY, history.claim, violations, passed, (), (), inert=False, extension_count=0)

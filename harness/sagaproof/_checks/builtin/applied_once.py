@@ -7,7 +7,7 @@ from itertools import combinations
 
 from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.wording import call_at, effect_text
-from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.base import Builtin, Mistake, Traits, about
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.record import Fate, Repeat
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
@@ -66,16 +66,18 @@ class AppliedOnce(Builtin):
 
     def judge(self, history: History) -> Verdict:
         """Check each request that took effect more than once."""
-        for fate in fates_of(history).duplicates:
-            if self.policy.tolerates(fate):
-                continue
-            copies = list(fate.copies)
-            if len({effect.call for effect in copies}) == 1:
-                return _twice_in_one_call(history.calls[fate.effect.call], fate)
-            if history.plan:
-                return _twice_in_two_calls(history, fate)
-            return _twice_without_a_fault(history, *copies)
+        duplicates = [fate for fate in fates_of(history).duplicates if not self.policy.tolerates(fate)]
+        if duplicates:
+            return about(duplicates, _twice(history, duplicates[0]))
         return HELD if _is_tested(history) else NOT_REACHED
+
+
+def _twice(history: History, fate: Fate) -> Verdict:
+    if len({effect.call for effect in fate.copies}) == 1:
+        return _twice_in_one_call(history.calls[fate.effect.call], fate)
+    if history.plan:
+        return _twice_in_two_calls(history, fate)
+    return _twice_without_a_fault(history, *fate.copies)
 
 
 def _twice_without_a_fault(history: History, first: Effect, second: Effect) -> Verdict:

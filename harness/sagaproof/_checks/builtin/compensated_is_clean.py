@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sagaproof._checks.analysis.wording import call_at, effect_text
-from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.base import Builtin, Mistake, Traits, about
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
@@ -29,18 +29,20 @@ class CompensatedIsClean(Builtin):
         if history.claim is not Claim.COMPENSATED:
             return NOT_REACHED
         fates = fates_of(history)
-        left = [fate.effect for fate in fates.left if not self.policy.may_deny(fate)]
-        if left:
-            return violated(
+        denied = [fate for fate in fates.left if not self.policy.may_deny(fate)]
+        if left := [fate.effect for fate in denied]:
+            verdict = violated(
                 f"reported 'compensated', but {effect_text(left[0])} was not compensated",
                 because=f"{call_at(history.calls[left[0].call])} was applied and never undone",
                 calls=[effect.call for effect in left],
             )
+            return about(denied, verdict)
         for fate in fates.traces:
             call = history.calls[fate.effect.call]
-            return violated(
+            verdict = violated(
                 f"reported 'compensated', but left a change behind: {fate.trace}",
                 because=f"{call_at(call)} wrote it last, and no compensation restored it",
                 calls=[call.index],
             )
+            return about(fates.traces, verdict)
         return HELD

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sagaproof._checks.analysis.wording import call_at, effect_text
-from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.base import Builtin, Mistake, Traits, about
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.event import Landed
@@ -41,15 +41,13 @@ class LateEffectFenced(Builtin):
             call = history.calls[event.call]
             for effect in call.effects:
                 late = history.applied_at[effect.id] > undo.answered
-                if (
-                    late
-                    and effect in history.residue
-                    and not self.policy.accepts(fates_of(history).of(effect))
-                ):
-                    return violated(
+                fate = fates_of(history).of(effect)
+                if late and effect in history.residue and not self.policy.accepts(fate):
+                    verdict = violated(
                         f"{effect_text(effect)} was applied after its compensation, and remains",
                         because=f"{call_at(undo)} succeeded before the delayed request of "
                         f"{call_at(call)} arrived",
                         calls=[call.index, undo.index],
                     )
+                    return about([fate], verdict)
         return HELD if reached else NOT_REACHED

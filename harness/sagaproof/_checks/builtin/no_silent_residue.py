@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sagaproof._checks.analysis.wording import accepted_text, any_of_text, call_at, effect_text, reported
-from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.base import Builtin, Mistake, Traits, about
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.record import Reason, State
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
@@ -50,19 +50,21 @@ class NoSilentResidue(Builtin):
         if silent := [fate.effect for fate in refused]:
             call = history.calls[silent[0].call]
             unconfirmed = "" if call.ok else ", although the saga received no confirmation"
-            return violated(
+            verdict = violated(
                 f"{reported(history)}, but {effect_text(silent[0])} was neither compensated nor escalated",
                 because=f"{call_at(call)} was applied{unconfirmed}, and {accepted_text(history, silent[0])}",
                 calls=[effect.call for effect in silent],
             )
-        for fate in self.policy.refused(fates.traces):
-            effect, trace = fate.effect, fate.trace
-            return violated(
+            return about(refused, verdict)
+        if traces := self.policy.refused(fates.traces):
+            effect, trace = traces[0].effect, traces[0].trace
+            verdict = violated(
                 f"{reported(history)}, but left a change that no escalation names: {trace}",
                 because=f"{call_at(history.calls[effect.call])} wrote it last, and "
                 f"{any_of_text(trace and trace.key, effect.ref, effect.key)}",
                 calls=[effect.call],
             )
+            return about(traces, verdict)
         return HELD
 
 

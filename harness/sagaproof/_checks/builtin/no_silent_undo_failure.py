@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sagaproof._checks.analysis.wording import accepted_text, call_at, effect_text, reported
-from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.base import Builtin, Mistake, Traits, about
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.record import Reason
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
@@ -37,10 +37,11 @@ class NoSilentUndoFailure(Builtin):
         for fate in self.policy.refused(failed):
             if fate.cause is not None and not fate.is_raised:
                 effect = fate.effect
-                return violated(
+                verdict = violated(
                     f"{reported(history)}, but the compensation of {effect_text(effect)} failed unreported",
                     because=f"the error of {call_at(fate.cause)} did not reach the caller, and "
                     f"{accepted_text(history, effect)}",
                     calls=[fate.cause.index, effect.call],
                 )
+                return about([fate], verdict)
         return HELD

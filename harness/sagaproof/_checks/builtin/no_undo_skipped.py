@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sagaproof._checks.analysis.uncertainty import pivot_effects
 from sagaproof._checks.analysis.wording import accepted_text, call_at, effect_text, reported
-from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.base import Builtin, Mistake, Traits, about
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.record import Reason
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
@@ -48,12 +48,13 @@ class NoUndoSkipped(Builtin):
             if effect not in known or fate.was_compensation_tried or fate.reason is Reason.AFTER_THE_END:
                 continue
             call = history.calls[effect.call]
-            return violated(
+            verdict = violated(
                 f"{reported(history)}, but never tried to compensate {effect_text(effect)}",
                 because=f"{call_at(call)} had succeeded before compensation began, and "
                 f"{accepted_text(history, effect)}",
                 calls=[call.index],
             )
+            return about([fate], verdict)
         return HELD
 
 

@@ -11,7 +11,7 @@ from sagaproof._checks.analysis.crash import (
     steps_forward,
 )
 from sagaproof._checks.analysis.wording import accepted_text, call_at, effect_text, reported
-from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.base import Builtin, Mistake, Traits, about
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
@@ -44,7 +44,7 @@ class NothingForgotten(Builtin):
         for fate in self.policy.refused(fates_of(history).left):
             death = death_after(history, fate.effect)
             if death is not None and not is_adopted(history, fate.effect, death):
-                return _forgotten(history, fate.effect, death)
+                return about([fate], _forgotten(history, fate.effect, death))
         is_reached = any(crash_after(history, call.started) is not None for call in steps_forward(history))
         return HELD if is_reached else NOT_REACHED
 

@@ -8,7 +8,7 @@ from sagaproof._checks.analysis.compensations import has_declared_undo
 from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.uncertainty import pivot_calls, pivot_effects
 from sagaproof._checks.analysis.wording import call_at, effect_text, reported
-from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.base import Builtin, Mistake, Traits, about
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.record import Fate
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
@@ -57,9 +57,10 @@ class RejectedPivotUnwinds(Builtin):
             return NOT_REACHED
         if history.claim is Claim.COMPLETED or _has_another_reason(history, pivot):
             return HELD
-        left = [fate.effect for fate in fates_of(history).left if self._was_passed_over(history, fate, pivot)]
-        if left:
-            return _verdict(history, pivot, f"never tried to compensate {effect_text(left[0])}", left)
+        passed_over = [fate for fate in fates_of(history).left if self._was_passed_over(history, fate, pivot)]
+        if left := [fate.effect for fate in passed_over]:
+            what = f"never tried to compensate {effect_text(left[0])}"
+            return about(passed_over, _verdict(history, pivot, what, left))
         # A needless escalation harms nobody, so that only strict objects to it.
         if history.claim is Claim.ESCALATED and not history.residue and self.policy.is_strict:
             return _verdict(history, pivot, "nothing was left to resolve", [])

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from sagaproof._checks.analysis.wording import call_at, call_text, effect_text, reported, site_text
-from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.base import Builtin, Mistake, Traits, about
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
@@ -34,18 +34,19 @@ class RestIsRest(Builtin):
     def judge(self, history: History) -> Verdict:
         """Check what came after the end."""
         reached, came = False, ""
-        unwanted = [fate.effect for fate in self.policy.refused(fates_of(history).left)]
+        unwanted = {fate.effect.id: fate for fate in self.policy.refused(fates_of(history).left)}
         for position, event in enumerate(history.events[history.ended_at + 1 :], history.ended_at + 1):
             reached = reached or event.__class__ in _STIRS
             if isinstance(event, Notified):
                 came = f"{event.point._replace(restart=0)}, {event.type}"
-            if isinstance(event, Applied) and _brought_back(history, event.effect) in unwanted:
+            if isinstance(event, Applied) and (fate := unwanted.get(_brought_back(history, event.effect).id)):
                 call = history.calls[event.effect.call]
-                return violated(
+                verdict = violated(
                     f"{reported(history)}, but {effect_text(event.effect)} was applied afterwards",
                     because=_why(history, call, position, came),
                     calls=[call.index],
                 )
+                return about([fate], verdict)
         return HELD if reached else NOT_REACHED
 
 

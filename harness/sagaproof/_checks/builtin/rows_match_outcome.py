@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sagaproof._checks.analysis.committed_rows import compare_with_fault_free
 from sagaproof._checks.analysis.wording import call_at, reported
-from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.base import Builtin, Mistake, Traits, about
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
@@ -42,12 +42,14 @@ class RowsMatchOutcome(Builtin):
 
     def _judge_failure(self, history: History) -> Verdict:
         is_denied = history.claim in {Claim.COMPENSATED, Claim.REFUSED}
-        for fate in fates_of(history).rows:
-            if is_denied or not self.policy.accepts(fate):
-                call = history.calls[fate.effect.call]
-                return violated(
-                    f"{reported(history)}, but left a change in the database: {fate.trace}",
-                    because=f"{call_at(call)} committed it, and no later commit took it back",
-                    calls=[call.index],
-                )
-        return HELD
+        rows = fates_of(history).rows
+        unwanted = rows if is_denied else self.policy.refused(rows)
+        if not unwanted:
+            return HELD
+        call = history.calls[unwanted[0].effect.call]
+        verdict = violated(
+            f"{reported(history)}, but left a change in the database: {unwanted[0].trace}",
+            because=f"{call_at(call)} committed it, and no later commit took it back",
+            calls=[call.index],
+        )
+        return about(unwanted, verdict)

@@ -7,7 +7,8 @@ from collections.abc import Callable, Hashable
 
 from sagaproof._checks.analysis.committed_rows import compare_rows, has_pending_outbox
 from sagaproof._checks.analysis.wording import call_at, reported
-from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.base import Builtin, Mistake, Traits, about
+from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import History
@@ -42,7 +43,8 @@ class SameAsSerial(Builtin):
             history, of_completed, serial, lambda _, effect: effect.full
         )
         if surplus is not None:
-            return surplus
+            duplicates = fates_of(history).duplicates
+            return about([fate for fate in duplicates if not self.policy.tolerates(fate)], surplus)
         is_excused = (
             history.cases or history.has_skipped_steps or any(one.environment for one in history.effects)
         )

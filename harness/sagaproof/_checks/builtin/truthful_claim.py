@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sagaproof._checks.analysis.uncertainty import pivot_effects
 from sagaproof._checks.analysis.wording import call_at, effect_text, reported
-from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.base import Builtin, Mistake, Traits, about
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
@@ -46,24 +46,28 @@ class TruthfulClaim(Builtin):
         return self._refused(history) if claim is Claim.REFUSED else NOT_REACHED
 
     def _refused(self, history: History) -> Verdict:
-        left = [fate.effect for fate in fates_of(history).left if not self.policy.may_deny(fate)]
+        denied = [fate for fate in fates_of(history).left if not self.policy.may_deny(fate)]
+        left = [fate.effect for fate in denied]
         if not left:
             return HELD
-        return violated(
+        verdict = violated(
             f"reported 'refused', but {effect_text(left[0])} was applied and not compensated",
             because=f"{call_at(history.calls[left[0].call])} was applied",
             calls=[effect.call for effect in left],
         )
+        return about(denied, verdict)
 
     def _compensated(self, history: History) -> Verdict:
         for effect in pivot_effects(history):
-            if not self.policy.may_deny(fates_of(history).of(effect)):
+            fate = fates_of(history).of(effect)
+            if not self.policy.may_deny(fate):
                 call = history.calls[effect.call]
-                return violated(
+                verdict = violated(
                     f"reported 'compensated', but the irreversible {effect_text(effect)} had been applied",
                     because=f"{call_at(call)} was applied and cannot be compensated",
                     calls=[call.index],
                 )
+                return about([fate], verdict)
         return HELD
 
 
