@@ -40,7 +40,7 @@ class SagaproofError(Exception):
         if self.run is not None:
             return
         self.run = (script, plan)
-        if plan and "plan " not in self.where:
+        if plan not in self.where:
             named = () if opaque else (f"script {script}",)
             self.where = ", ".join(filter(None, (self.where, f"plan {plan}", *named)))
 

@@ -168,8 +168,6 @@ def failure_report(trials: Trials, trial: Trial, kind: Kind, program: str, *, br
     card = problem_card(problem, verbose=not brief)
     if brief:
         card.append(_HOW_TO_KEEP)
-    else:
-        headline += f"; violated: {', '.join(trial.violated)}"
     headline += f" (level {trials.settings.level})"
     return printable("\n".join([headline, "", *card, ""]))
 

@@ -20,6 +20,7 @@ from sagaproof._api.options import ProjectOptions, merge_hosts
 from sagaproof._api.registry import systems
 from sagaproof._checks import catalogue
 from sagaproof._checks.campaign_check import CampaignCheck, Check
+from sagaproof._checks.mistakes import Mistake
 from sagaproof._checks.protocol import Facts, RunCheck
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.celery_task import CeleryTask, HostedTask
@@ -263,6 +264,11 @@ def _without_skipped(skipped: Mapping[str, str], builtin: Sequence[Check]) -> tu
     """Return the built-in checks that are not skipped. Each skip needs a reason."""
     built_in = {check.slug: check for check in builtin}
     for slug, reason in skipped.items():
+        if slug in set(Mistake):
+            raise UsageError(
+                f"skip_checks names {slug!r}, which is a problem and not a check",
+                advice=f'To accept that problem, pass accept={{"{slug}": "the reason"}}.',
+            )
         if slug not in built_in:
             raise UsageError(
                 f"skip_checks names {slug!r}, which is not a check", advice=suggest(slug, built_in)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import hashlib
-from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from itertools import pairwise
 from pathlib import Path
 from types import FunctionType
 from typing import Final, NamedTuple
@@ -35,6 +35,7 @@ class Site:
     after: str
     description: str = field(compare=False, repr=False)
     is_guessed: bool = field(compare=False, repr=False)
+    all_places: tuple[Place, ...] = field(default=(), compare=False, repr=False)
 
     @cached_property
     def key(self) -> str:
@@ -47,7 +48,8 @@ def site_of(write: SeenWrite) -> Site:
     places, target = write.places, write.target
     # A view of a framework may write without any line of the project.
     operation = (target.method or target.path) if places else write.description
-    return Site((*places[:-2][:1], *places[-2:]), operation, "", write.description, is_guessed_write(target))
+    deciding = (*places[:-2][:1], *places[-2:])
+    return Site(deciding, operation, "", write.description, is_guessed_write(target), tuple(places))
 
 
 def sites_of(writes: Sequence[SeenWrite]) -> frozenset[Site]:
@@ -115,11 +117,16 @@ class CallSites:
                 del known[_TESTS_PER_SITE:]
 
     def helper_lines(self) -> frozenset[Place]:
-        """Return the lines that write on behalf of several others."""
-        callers = Counter(
-            last for _, last in {site.places[-2:] for site in self._candidates if site.places[1:]}
-        )
-        return frozenset(place for place, count in callers.items() if count > 1)
+        """Return the lines that write on behalf of several others, or pass different writes on to those."""
+        callers: dict[Place, set[Place]] = {}
+        writes: dict[Place, set[str]] = {}
+        for site in self._candidates:
+            for caller, place in pairwise(site.all_places):
+                callers.setdefault(place, set()).add(caller)
+                writes.setdefault(place, set()).add(site.description)
+        innermost = {site.places[-1] for site in self._candidates if site.places}
+        shared = (place for place, lines in callers.items() if len(lines) > 1)
+        return frozenset(place for place in shared if place in innermost or len(writes[place]) > 1)
 
     def has_candidate(self, site: Site) -> bool:
         """Whether a test that passes reaches a site."""

@@ -301,7 +301,9 @@ class AuditedAction:
         keep = f"sagaproof init --from-test {shlex.quote(self._nodeid)}"
         if self._action.label:
             keep += f" --action {shlex.quote(self._action.label)}"
-        problems = [_with_guesses(problem, part, inference, comparison, keep) for problem in part.problems]
+        problems = [
+            _with_guesses(problem, campaign, inference, comparison, keep) for problem in part.problems
+        ]
         problems = [_at_callers(problem, inference, self._context.helpers) for problem in problems]
         part = self._publish(report, problems=tuple(problems), runs=result["runs"] + test.count)
         self._summarize(part, inference)
@@ -386,12 +388,12 @@ def _shortfall(campaign: Campaign, part: ScenarioPart) -> tuple[str, bool]:
 
 
 def _with_guesses(
-    problem: ProblemPart, part: ScenarioPart, inference: Inference, comparison: Comparison, keep: str
+    problem: ProblemPart, campaign: Campaign, inference: Inference, comparison: Comparison, keep: str
 ) -> ProblemPart:
     failed = {injection.point.operation.partition(".")[0] for injection in Plan.parse(problem.plan)}
-    assumed = [notice.text for notice in part.notices if notice.kind == "note" and notice.subject in failed]
+    assumed = [notice.guess for notice in campaign.notices if notice.guess and notice.subject in failed]
     guesses = [*inference.guesses_behind(problem), *comparison.guesses_behind(problem.id)]
-    guesses += [text.partition(";")[0] for text in assumed[:1]]
+    guesses += assumed[:1]
     return problem.model_copy(update={"guesses": tuple(dict.fromkeys(guesses)), "keep": keep})
 
 
@@ -399,12 +401,12 @@ def _at_callers(problem: ProblemPart, inference: Inference, helpers: Collection[
     """Locate a problem at the caller of a helper. One test alone cannot show that a function is a helper."""
     locations = []
     for location in problem.locations:
-        callers = {
-            write.places[-2]
-            for write in inference.saga.writes
-            if write.places[1:] and write.places[-1] in helpers
-            if write.places[-1][0].endswith(location.file) and write.places[-1][1] == location.line
-        }
+        callers = set()
+        for write in inference.saga.writes:
+            for depth, (file, line) in enumerate(write.places):
+                if file.endswith(location.file) and line == location.line and (file, line) in helpers:
+                    outer = write.places[:depth]
+                    callers.update([place for place in outer if place not in helpers][-1:])
         update = {}
         if len(callers) == 1:
             file, line = callers.pop()

@@ -18,13 +18,14 @@ from rich.text import Text
 
 from sagaproof._api.registry import Planted, planted
 from sagaproof._checks import catalogue
-from sagaproof._checks.base import Builtin
-from sagaproof._checks.mistakes import Mistake, severity_text, title_of
+from sagaproof._checks.mistakes import Mistake, title_of
 from sagaproof._checks.rules.catalogue import RULES, Rule
 from sagaproof._cli.common import Output
 from sagaproof._cli.listing import fault_data
+from sagaproof._cli.problem_pages import problem_page, warning_page
 from sagaproof._model.fault_table import FAULTS
-from sagaproof._problems.advice import OPERATIONS, general_advice
+from sagaproof._problems.advice import OPERATIONS
+from sagaproof._problems.warnings import WARNINGS
 from sagaproof._report.check_docs import Explanation, error_pages, explanations
 from sagaproof._search.levels import LEVELS, Profile
 from sagaproof._sometimes.agent import gave_up_at
@@ -41,7 +42,7 @@ def explain_command(
     slug: Annotated[
         str | None,
         typer.Argument(
-            metavar="SLUG", help="An id from any output, or a plan. Default: list the problems and checks."
+            metavar="SLUG", help="An id from any output, or a plan. Default: list the problems and warnings."
         ),
     ] = None,
 ) -> None:
@@ -66,14 +67,16 @@ def explanation_page(slug: str) -> str:
     if pages:
         return "\n".join(pages)
     nearest = get_close_matches(slug, [*(name for name, _ in known), *FAULTS], n=1, cutoff=0.5)
-    advice = suggest(slug, nearest) if nearest else "`sagaproof explain` lists the problems and checks."
+    advice = suggest(slug, nearest) if nearest else "`sagaproof explain` lists the problems and warnings."
     raise UsageError(f"{slug!r} is not a built-in id", advice=advice)
 
 
 def _pages() -> Iterator[tuple[str, Callable[[], str]]]:
     """Yield each id of a fixed list, with the function that renders its page."""
     for mistake in Mistake:
-        yield mistake.value, partial(_problem_page, mistake)
+        yield mistake.value, partial(problem_page, mistake)
+    for kind in WARNINGS:
+        yield kind, partial(warning_page, kind)
     for slug, check in explanations().items():
         yield slug, partial(_check_page, check)
     for slug, rule in RULES.items():
@@ -139,22 +142,6 @@ def _planted_page(bug: Planted) -> str:
     return f"# {bug.id}\n\n{story}\n\n{kind}. Run it with `sagaproof selfcheck {bug.id}`.\n"
 
 
-def _problem_page(mistake: Mistake) -> str:
-    title, fix = title_of(mistake, ""), textwrap.fill(general_advice(mistake), _WIDTH)
-    summary = f"**{title[0].upper()}{title[1:]}.** Severity: {severity_text(mistake)}."
-    page = f"# {mistake}\n\n{summary}\n\n## The fix\n\n{fix}\n"
-    checks = [
-        check.slug
-        for check in catalogue.ALL
-        if isinstance(check, Builtin) and check.traits.mistake is mistake
-    ]
-    if checks:
-        commands = "".join(f"- `sagaproof explain {slug}`\n" for slug in checks)
-        page += f"\nFor an example with its fix, see:\n\n{commands}"
-    details = files("sagaproof") / "_explain_problems" / f"{mistake}.md"
-    return f"{page}\n{details.read_text(encoding='utf-8')}" if details.is_file() else page
-
-
 def print_explanation(slug: str | None, console: Console) -> None:
     """Print a page, or without a slug a list of ids. Markdown is rendered only on a terminal."""
     if slug is None:
@@ -168,6 +155,8 @@ def print_explanation(slug: str | None, console: Console) -> None:
 
 
 def _facts(one: Explanation) -> Iterator[str]:
+    if mistake := catalogue.TRAITS[one.slug].mistake:
+        yield _item(f"Reported as the problem that causes the violation, or else as `{mistake}`.")
     yield _item(f"Evaluated on: {one.judged}.")
     yield _item(one.applies)
     if one.faults_needed > 1:
@@ -204,9 +193,9 @@ def _print_ids(console: Console) -> None:
     table.add_row(Text("problems", style="bold"))
     for mistake in sorted(Mistake):
         table.add_row(Text(f"  {mistake}"), Text(title_of(mistake, "")))
-    table.add_row(Text("checks", style="bold"))
-    for check in explanations().values():
-        table.add_row(Text(f"  {check.slug}"), Text(check.effect))
+    table.add_row(Text("warnings", style="bold"))
+    for kind, meaning in WARNINGS.items():
+        table.add_row(Text(f"  {kind}"), Text(meaning.summary))
     console.print(table)
 
 

@@ -20,6 +20,9 @@ from sagaproof._machine.codegen import as_replay, test_name
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._plugin.regression_file import append_tests
+from sagaproof._report.build.scenario import build_scenario
+from sagaproof._report.problems import problems_of
+from sagaproof._search.expected_findings import Outcome
 from sagaproof.errors import UsageError, suggest
 
 EPILOG = "Exit codes: 0 written, or already present. 3 no finding, the name is taken, or a usage error."
@@ -146,7 +149,7 @@ def _from_machines(target: str, plan: str | None) -> list[str]:
 def _from_test(target: str, plan: str, script: str | None, level: str | None) -> list[str]:
     collector = _Collector()
     report = run_tests([target], {"plan": plan, "script": script, "level": level}, plugins=[collector])
-    found = [one.check for part in report.scenarios for one in part.findings]
+    found = [one.id for part in report.scenarios for one in problems_of(part)]
     explored = [
         (item, one) for item in collector.items if (one := exploration_of(getattr(item, "obj", None)))
     ]
@@ -164,7 +167,7 @@ def _from_test(target: str, plan: str, script: str | None, level: str | None) ->
 
 
 def _test_source(
-    item: Any, exploration: Exploration, plan: Plan, script: str | None, check: str, *, level: str | None
+    item: Any, exploration: Exploration, plan: Plan, script: str | None, problem: str, *, level: str | None
 ) -> str:
     body = exploration.body
     if item.cls is not None or "[" in item.name:
@@ -175,7 +178,7 @@ def _test_source(
         )
     fixtures = [one for one in item.fixturenames if one in _parameters(body)]
     chosen = _find_script(exploration.scripts or (OPAQUE,), script)
-    name = test_name(item.name.removeprefix("test_"), check)
+    name = test_name(item.name.removeprefix("test_"), problem)
     return as_replay(
         body.__name__, chosen, plan, name, module=item.module.__name__, fixtures=fixtures, level=level
     )
@@ -189,7 +192,7 @@ def _parameters(body: Any) -> set[str]:
 def _from_scenario(name: str, plan: str, script: str | None, options: Options) -> str:
     chosen = scenario(name)
     campaign = replay_scenario(chosen, Selection(plan, script), options).campaign
-    found = [one.key.check for one in campaign.findings]
+    found = [one.id for one in problems_of(build_scenario(Outcome(campaign)))]
     _require_findings(found, plan, name, campaign.errors)
     scripted = _find_script(chosen.scripts, script)
     return as_replay(name, scripted, Plan.parse(plan), test_name(name, found[0]), level=options.level)

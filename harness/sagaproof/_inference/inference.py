@@ -195,7 +195,9 @@ class Inference:
     def guesses_behind(self, problem: ProblemPart) -> Iterator[str]:
         """Yield what was not observed, and would make a problem a false alarm if it were wrong."""
         named = {location.operation for location in problem.locations}
-        named.update(f"{problem.title} {problem.example.says}".replace(",", " ").split())
+        rows = problem.example.timeline
+        undone = {row.undoes for row in rows if row.about} - {None}
+        named.update(row.operation for row in rows if row.about or row.number in undone)
         involved = named | {injection.point.operation for injection in Plan.parse(problem.plan)}
         yield from (f"{operation} writes to another system" for operation in sorted(self._guessed & involved))
         for address, service in self.services.items():

@@ -32,7 +32,7 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.point import Phase, Point
-from sagaproof._sandbox.call_sites import caller_site
+from sagaproof._sandbox.call_sites import caller_places, caller_site, site_of
 from sagaproof._sandbox.greenlet_bridge import bridged
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._world.delivery import Delivery
@@ -442,12 +442,14 @@ class Gate:
         fault = None
         if self._has_faults:
             fault = self._injector.fault_at(point, operation, logical, clock.elapsed)
-        site = caller_site(_FRAMES_TO_CALLER) if self._sites else ""
+        places = caller_places(_FRAMES_TO_CALLER) if self._sites else ()
+        site, callers = site_of(places), places[2:]
         activity = ""
         attempt = current_attempt.get()
         if attempt is not None:
             attempt.note_call(logical, fault)
-            site = attempt.site or site
+            if attempt.site:
+                site, callers = attempt.site, ()
             activity = attempt.activity
         args = delivery.args
         if delivery.target_key is not None:
@@ -469,6 +471,7 @@ class Gate:
             delivery.credentials,
             self.actor.calls.requested.tool_on_stack(),
             activity,
+            callers=callers,
         )
         # A live run chooses its fault by the event, so that has to be built first.
         if fault is None and self._adds_fault(point, called):

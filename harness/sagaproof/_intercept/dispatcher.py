@@ -180,7 +180,8 @@ class Dispatcher:
         """Return a client with the errors that a service declares, and note those that are assumed."""
         client = client.with_errors(system.spec.errors)
         if assumed := replace(client, name=system.name).assumed:
-            system.assumptions.setdefault(assumed)
+            errors = 'errors={"status": ..., "timeout": ..., "connection": ...}'
+            system.assumptions[assumed] = f"to change that, pass {errors} to observed()"
         return client
 
     # Routing --------------------------------------------------------------------------------------------

@@ -42,8 +42,7 @@ class Violation(AssertionError):
     """An example violates a check. Hypothesis shrinks it, and then it is reported as a `Found`."""
 
     def __init__(self, trial: Trial, kind: Kind) -> None:
-        checks, plan = ", ".join(trial.violated), str(trial.plan) or "no fault"
-        super().__init__(f"{kind.problem}: {checks} violated with {plan}")
+        super().__init__(f"{kind.problem} under {trial.plan or 'no fault'}")
         self.trial, self.kind = trial, kind
 
 

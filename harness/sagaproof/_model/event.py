@@ -32,6 +32,8 @@ class Called(NamedTuple):
     In a workflow, `activity` names the scheduled activity that made it, whatever the attempt.
 
     Every commit is a call of its own. If it repeats one that had a fault, `retried_commit` is that call.
+
+    `callers` continues the `site` with the lines further out in the user's code, for reports only.
     """
 
     at: float
@@ -51,6 +53,7 @@ class Called(NamedTuple):
     tool: str = ""
     activity: str = ""
     retried_commit: int | None = None
+    callers: tuple[str, ...] = ()
 
     @property
     def is_keyed_by_activity(self) -> bool:

@@ -1,8 +1,7 @@
-"""Say how to fix a mistake, using only what the service concerned offers."""
+"""Say in at most three sentences how to fix a mistake, with what the service concerned offers."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final, TypeAlias
 
@@ -17,9 +16,8 @@ from sagaproof._problems.temporal_advice import temporal_advice
 Operations: TypeAlias = Mapping[str, Operation]
 
 OPERATIONS: Final = "{operations}"
-"""The placeholder for the operations to which a sentence applies, so that equal sentences can be joined."""
+"""The placeholder for the operations to which a fix applies, so that equal fixes can be joined."""
 
-_SENTENCE_END: Final = re.compile(r"(?<=\.) (?=[A-Z])")
 _M = Mistake
 _GENERAL: Final[dict[str, str]] = {
     _M.NO_ROLLBACK: """
@@ -102,8 +100,8 @@ _GENERAL: Final[dict[str, str]] = {
     _M.UNRECORDED_CALL: """
         Without an idempotency key, {operations} and its record cannot be made atomic: recording afterwards
         risks a duplicate, and recording first risks a loss. Look the object up in the service before
-        repeating the call, or accept the risk with delivery={"{operations}": "at-least-once"} or
-        "at-most-once" in @explore.""",
+        repeating the call, or accept the risk with {delivery}{"{operations}": "at-least-once"} or
+        "at-most-once" in {options}.""",
     _M.FALSE_FAILURE: """
         A later attempt of {operations} succeeded, but the saga still fails. Report the success, or do not
         repeat the call while handling its error.""",
@@ -196,8 +194,8 @@ _NO_KEY: Final[dict[Repeat | None, str]] = {
         The retry policy of the client repeats {operations}: exclude it from the policy, or limit the policy
         to connection errors.""",
     Repeat.NETWORK: """
-        Only the service can prevent a second delivery by the network; to accept that risk, pass
-        delivery={"{operations}": "at-least-once"} to @explore.""",
+        Only the service can prevent a second delivery by the network; to accept that risk, set
+        {delivery}{"{operations}": "at-least-once"} in {options}.""",
 }
 """How to avoid a duplicate without a key, by who repeats the request."""
 
@@ -224,13 +222,18 @@ _WITHOUT_COMPENSATION: Final = {
     Order.MODEL: "escalate with its id when the agent gives up",
 }
 
-_IN_EXPLORE: Final = re.compile(r"(delivery|best_effort)=([\[{].*?[\]}])( or \S+)? (?:to|in) @explore")
+_IN_EXPLORE: Final = {"{delivery}": "delivery=", "{best_effort}": "best_effort=", "{options}": "@explore"}
+_IN_A_MACHINE: Final = {
+    "{delivery}": '"delivery": ',
+    "{best_effort}": '"best_effort": ',
+    "{options}": "the options of the machine",
+}
 
 
 def advice_for(
     cause: Cause, operations: Operations, level: str, *, is_machine: bool = False, engine: str = ""
-) -> tuple[str, ...]:
-    """Return the sentences of the fix for a cause, with `OPERATIONS` in place of its operation.
+) -> str:
+    """Return the fix for a cause, with `OPERATIONS` in place of its operation.
 
     `level` decides what is enough to report a failure. A custom check has no advice.
     """
@@ -244,18 +247,17 @@ def advice_for(
     if report and level == "strict" and cause.mistake == _M.SILENT_COMPENSATION_FAILURE:
         # This level does not read the log, so the saga may well have logged the error.
         report = f"At level strict, a log record is not enough. {report}"
-    text = " ".join(text.replace("{report}", report).split())
-    if is_machine:
-        text = _IN_EXPLORE.sub(r'"\1": \2\3 in the options of the machine', text)
-    return tuple(filter(None, _SENTENCE_END.split(text)))
+    for placeholder, value in {"{report}": report, **(_IN_A_MACHINE if is_machine else _IN_EXPLORE)}.items():
+        text = text.replace(placeholder, value)
+    return " ".join(text.split())
 
 
 def general_advice(mistake: Mistake) -> str:
     """Return the fix for a typical service, which has idempotency keys and compensation by id."""
     step = Operation("service", "step", EffectClass.COMPENSABLE)
     undo = Operation("service", "undo", EffectClass.COMPENSABLE, undoes=(step.name,))
-    sentences = advice_for(Cause(mistake, step.full), {step.full: step, undo.full: undo}, "standard")
-    text = " ".join(sentences).replace(f'"{OPERATIONS}"', "...").replace(OPERATIONS, "the call")
+    text = advice_for(Cause(mistake, step.full), {step.full: step, undo.full: undo}, "standard")
+    text = text.replace(f'"{OPERATIONS}"', "...").replace(OPERATIONS, "the call")
     return text.replace(step.full, "the call").replace(undo.full, "its compensation")
 
 
@@ -282,9 +284,8 @@ def _duplicate_write(operation: Operation, _operations: Operations, conduct: Con
     elif CALLABLE in operation.traits:
         yield "If a repetition of {operations} changes nothing, declare idempotent=True in world.tool()."
     else:
-        yield """No idempotency key is declared for {operations}. If the service accepts one, send it and
-            declare it with key= in observed(); if a repetition changes nothing, declare idempotent=True in
-            write()."""
+        yield """If the service accepts an idempotency key, send one and declare it with key= in observed();
+            if a repetition changes nothing, declare idempotent=True in write()."""
 
 
 def _repeated_tool_call(operation: Operation, operations: Operations, conduct: Conduct) -> Iterator[str]:
@@ -297,9 +298,12 @@ def _double_compensation(operation: Operation, _operations: Operations, conduct:
     elif takes_key(operation):
         yield "Send an idempotency key with {operations}, derived from the id of the object to compensate."
     else:
-        yield """No idempotency key is declared for {operations}. If the service accepts one, send and declare
-            it. Otherwise do not repeat the call after a timeout or a 5xx. Only the service can prevent a
-            second delivery by the network; to accept that risk, exclude the fault `again`."""
+        yield "If the service accepts an idempotency key for {operations}, send and declare it."
+        if conduct.retried:
+            yield "Otherwise do not repeat the call after a timeout or a 5xx."
+        else:
+            yield """Only the service can prevent a second delivery by the network; to accept that risk,
+                exclude the fault `again`."""
     yield "Compensate each step only once."
 
 
@@ -330,8 +334,15 @@ def _ineffective_compensation(
 
 
 def _unknown_outcome(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
-    yield "After a timeout or a 5xx a call may have been applied, so do not treat it as rejected."
-    if operation.restores is not None:
+    if operation.cls is EffectClass.IRREVERSIBLE and not conduct.released_marker:
+        yield """After a timeout or a 5xx the irreversible {operations} may have been applied, so do not
+            compensate anything while its outcome is unknown."""
+    else:
+        yield "After a timeout or a 5xx a call may have been applied, so do not treat it as rejected."
+    if conduct.released_marker:
+        yield """Keep the marker while the outcome is unknown, or accept that the next request repeats the
+            call with {delivery}{"{operations}": "at-least-once"} in {options}."""
+    elif operation.restores is not None:
         yield "Unless {operations} was rejected, restore its previous value."
     elif not takes_key(operation):
         yield "Without an idempotency key, a retry of {operations} could apply it twice."
@@ -339,12 +350,6 @@ def _unknown_outcome(operation: Operation, _operations: Operations, conduct: Con
         yield "The outcome of {operations} is still unknown when its retries have run out."
     else:
         yield "Retry {operations} with the same idempotency key, also after a 409, to learn the outcome."
-    if conduct.released_marker:
-        yield """Releasing the marker lets the next request repeat {operations}, and keeping it risks a loss.
-            Keep it while the outcome is unknown, or accept the repetition with
-            delivery={"{operations}": "at-least-once"} in @explore."""
-    elif operation.cls is EffectClass.IRREVERSIBLE:
-        yield "While the outcome of the irreversible {operations} is unknown, do not compensate anything."
     yield "{report}"
 
 
@@ -394,7 +399,7 @@ def _missing_compensation(operation: Operation, operations: Operations, conduct:
     elif operation.vendor is not None:
         yield f"{operation.vendor.name} cannot take {OPERATIONS} back, so {otherwise}."
     else:
-        yield f"""No compensation is declared for {OPERATIONS}. If the service has one, call it when {when},
+        yield f"""No compensation is declared for {OPERATIONS}: if the service has one, call it when {when},
             and declare it with undo=. Otherwise {otherwise}."""
     if conduct.returned:
         yield "If the saga may succeed without the step that failed, list that step in best_effort=."
@@ -403,11 +408,10 @@ def _missing_compensation(operation: Operation, operations: Operations, conduct:
 def _ignored_failure(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
     if conduct.order is not Order.SAGA:
         yield "Let the tool report a failure of {operations} to the model, and never report success after it."
-    yield "After a failure of {operations}, compensate the earlier steps and report the failure."
-    if not conduct.retried:
-        yield "A temporary error can be retried first."
+    retry = "" if conduct.retried else "retry it if the error is temporary, and otherwise "
+    yield f"After a failure of {OPERATIONS}, {retry}compensate the earlier steps and report the failure."
     if operation.writes and not operation.is_commit:
-        yield """If the saga may succeed anyway, pass best_effort=["{operations}"] to @explore."""
+        yield """If the saga may succeed anyway, set {best_effort}["{operations}"] in {options}."""
     elif operation.is_commit and conduct.crashed:
         yield """After a crash, let recover= check the rows and return "compensated" if nothing was
             committed."""
@@ -470,6 +474,6 @@ def _how_to_report(operations: Operations, level: str) -> str:
     if alerts:
         return f"If the failure persists, escalate with {alerts[0]}, {naming}."
     return (
-        f"If the failure persists, send an alert {naming}. Declare that call with alert=True in write() "
+        f"If the failure persists, send an alert {naming}, and declare that call with alert=True in write() "
         "or in world.tool()."
     )

@@ -103,9 +103,13 @@ class Case:
         """Whether the saga reports a rollback although it saw an irreversible call succeed."""
         return self.history.claim is Claim.COMPENSATED and self.confirmed_pivot() is not None
 
-    def is_only_denied(self) -> bool:
-        """Whether the effect was reported well enough, and only the outcome denies it."""
+    def is_reported(self) -> bool:
+        """Whether the effect was reported as well as the level asks for."""
         return self.policy.accepts(self.fate)
+
+    def is_only_denied(self) -> bool:
+        """Whether the effect was reported, and only the outcome denies it."""
+        return self.is_reported() and self.history.claim in {Claim.COMPENSATED, Claim.REFUSED}
 
     def has_raised_after_fault(self) -> bool:
         """Whether the saga raised in a run with a fault."""
@@ -227,6 +231,8 @@ STEPS: Final = (
     Row({_R.AFTER_THE_END}, _always, _M.RESUMED_AFTER_ROLLBACK, Case.step),
     Row(_FINAL, Case.claims_rollback_past_pivot, _M.COMPENSATION_AFTER_PIVOT, Case.confirmed_pivot),
     Row(_ANY, Case.is_only_denied, _M.FALSE_OUTCOME, Case.step, _NOTHING_REPORTED),
+    # Otherwise a check objects to a reported effect only if it was safe to compensate.
+    Row(_ANY, Case.is_reported, _M.MISSING_COMPENSATION, Case.step),
     Row({_R.NOTHING_FAILED}, Case.has_raised_after_retry, _M.FALSE_FAILURE, Case.retried_call),
     Row({_R.NOTHING_FAILED}, Case.has_raised_when_done, _M.FALSE_FAILURE, Case.cause),
 

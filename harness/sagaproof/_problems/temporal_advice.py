@@ -77,8 +77,8 @@ def _unknown_outcome(operation: Operation) -> Iterator[str]:
 def _duplicate_write(operation: Operation, conduct: Conduct) -> Iterator[str]:
     yield "Temporal runs a whole activity again after an error, a timeout or the crash of a worker."
     if not takes_key(operation):
-        yield """No idempotency key is declared for {operations}. If the service accepts one, send it and
-            declare it with key=; if a repetition changes nothing, declare idempotent=True in write().
+        yield """If the service accepts an idempotency key for {operations}, send one and declare it with
+            key=; if a repetition changes nothing, declare idempotent=True in write().
             Otherwise give {operations} an activity of its own with RetryPolicy(maximum_attempts=1)."""
         return
     if conduct.sent_key:

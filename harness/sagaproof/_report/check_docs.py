@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from sagaproof._checks import catalogue
 from sagaproof._checks.campaign_check import CampaignCheck, Check
+from sagaproof._checks.mistakes import Mistake
 from sagaproof._checks.protocol import RunCheck
 
 _WIDTH = 110
@@ -29,6 +30,10 @@ class Explanation(NamedTuple):
     judged: str
     faults_needed: int
     page: str
+
+    def section(self, heading: str) -> str:
+        """Return the part of the page under a heading."""
+        return self.page.partition(f"## {heading}\n")[2].partition("\n## ")[0].strip()
 
 
 def explanation(check: Check) -> Explanation:
@@ -65,8 +70,7 @@ def fix_of(slug: str) -> str:
     found = explanations().get(slug)
     if found is None:
         return ""
-    section = found.page.partition("## The fix")[2]
-    return " ".join(section.partition("```")[0].split())
+    return " ".join(found.section("The fix").partition("```")[0].split())
 
 
 @cache
@@ -80,8 +84,9 @@ def error_pages() -> dict[str, str]:
 
 
 def explain_command(slug: str) -> str:
-    """Return the command that explains a check or an error, or "" for a custom check."""
-    return f"sagaproof explain {slug}" if slug in explanations() or slug in error_pages() else ""
+    """Return the command that explains a problem, a check or an error, or "" for a custom check."""
+    is_built_in = slug in set(Mistake) or slug in explanations() or slug in error_pages()
+    return f"sagaproof explain {slug}" if is_built_in else ""
 
 
 def _effect(check: Check) -> str:

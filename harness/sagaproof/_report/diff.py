@@ -374,7 +374,7 @@ def _finding_lines(title: str, found: tuple[FindingChange, ...]) -> Iterator[str
     yield f"{title}: {len(found)}"
     for one in found:
         known = "  (known)" if one.known else ""
-        yield f"  {one.scenario}  {one.check}  {one.plan or 'no fault'}{known}"
+        yield f"  {one.scenario}  {one.plan or 'no fault'}{known}"
         yield f"    {one.says}"
         yield f"    {one.replay}"
 

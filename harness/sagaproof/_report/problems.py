@@ -86,18 +86,12 @@ def _title(lead: OccurrencePart) -> str:
 
 
 def _fix(occurrences: Sequence[OccurrencePart]) -> str:
-    """Join the advice of all occurrences. Each sentence appears once, and closing sentences stay last."""
-    operations: dict[str, list[str]] = {}
-    last = {one.advice[-1] for one in occurrences if len(one.advice) > 1}
-    for one in occurrences:
-        for sentence in one.advice:
-            operations.setdefault(sentence, []).append("" if one.location is None else one.location.operation)
-    return " ".join(
-        sentence.replace(f'"{OPERATIONS}"', ", ".join(f'"{name}"' for name in dict.fromkeys(names))).replace(
-            OPERATIONS, _listed(list(filter(None, names))) or "the call"
-        )
-        for sentence, names in sorted(operations.items(), key=lambda item: item[0] in last)
-    )
+    """Return the advice for the example, and name each operation that needs just the same."""
+    advice = occurrences[0].advice
+    names = [one.location.operation for one in occurrences if one.advice == advice and one.location]
+    quoted = ", ".join(f'"{name}"' for name in dict.fromkeys(names))
+    text = " ".join(advice).replace(f'"{OPERATIONS}"', quoted or "...")
+    return text.replace(OPERATIONS, _listed(names) or "the call")
 
 
 def _listed(names: Sequence[str]) -> str:
@@ -151,6 +145,12 @@ def reason_of_findings(problem: ProblemPart, findings: Iterable[FindingPart]) ->
     """Return the baseline's reason if it accepts every finding of a problem."""
     reasons = [finding.known for finding in findings if finding_key(finding) in problem.findings]
     return reasons[0] if reasons and all(reasons) else None
+
+
+def problem_id_of(finding: FindingPart, scenario: ScenarioPart) -> str:
+    """Return the id of the most harmful problem that causes a finding, or else the slug of its check."""
+    key = finding_key(finding)
+    return next((problem.id for problem in scenario.problems if key in problem.findings), finding.check)
 
 
 def findings_of(problem: ProblemPart, scenario: ScenarioPart) -> tuple[FindingPart, ...]:

@@ -224,7 +224,8 @@ class Step(Part):
     violated invariant), "noted" (`attempts` writes to the saga's store from the `n`-th, summarized in
     `remark`), "died" (a crash), "spoiled" (a corrupted record), "restarted" (the `n`-th restart), "asked"
     (the agent's `n`-th tool call, with the response in `told`), "gave_up" (the agent), "event" (sent by a
-    system), "logged" (an error in the saga's log) and "ended", which other rows may follow.
+    system), "logged" (an error in the saga's log) and "ended", which other rows may follow. An ending is
+    `ok` if the saga returned an outcome of its own, other than a failure.
 
     With `world.together`, `saga` is the number of the saga that a row belongs to, or 0. A commit has a line
     in `rows` for each row that it changed.

@@ -305,8 +305,9 @@ class Environment:
             for text in system.notes:
                 self.note(text)
             self._disproved |= system.disproved
-            for text in system.assumptions:
-                self._notes.setdefault(text, Notice("note", system.name, text))
+            for guess, advice in system.assumptions.items():
+                text = f"{guess}; {advice}"
+                self._notes.setdefault(text, Notice("note", system.name, text, guess=guess))
         log, reasons = self.world.state.log, doubts()
         for position, event in enumerate(log if reasons else ()):
             if isinstance(event, Responded) and not event.ok and (doubt := reasons.get(event.call)):

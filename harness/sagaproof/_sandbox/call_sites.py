@@ -9,7 +9,7 @@ import os
 import sys
 import sysconfig
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from io import FileIO
 from pathlib import Path
@@ -20,6 +20,7 @@ from greenlet import getcurrent
 
 _HERE: Final = str(Path(__file__).resolve().parent.parent)
 _DECORATOR_FRAMES_MAX: Final = 2
+_CALLERS_MAX: Final = 8
 _PLACES_MAX: Final = 4096
 _LOOP_WAITS: Final = frozenset({"asyncio.locks", "asyncio.queues", "asyncio.tasks"})
 _FOREIGN: Final = tuple(
@@ -30,31 +31,43 @@ _FOREIGN: Final = tuple(
 def caller_site(above: int = 0) -> str:
     """Return `file:line` of the innermost frame outside sagaproof and installed libraries.
 
-    If the user's code called that function too, directly or through a decorator, its caller follows after
-    ` < `. Otherwise a saga that sends everything through one helper would have one site for all calls.
+    If the user's code called that function too, its caller follows after ` < `. Otherwise a saga that sends
+    everything through one helper would have one site for all calls.
+    """
+    return site_of(caller_places(above + 1, most=2))
 
-    Frames are classified by their module's file, because each access to `f_code` is an audit event. The
-    caller and the `above` frames beyond it are known to be sagaproof's, and are skipped.
+
+def site_of(places: Sequence[str]) -> str:
+    """Return the site of a call that came through these places."""
+    if len(places) > 1:
+        return _places[places[0], places[1]]
+    return places[0] if places else ""
+
+
+def caller_places(above: int = 0, most: int = _CALLERS_MAX) -> tuple[str, ...]:
+    """Return `file:line` of the user's frames that call each other, directly or through a decorator.
+
+    The innermost comes first. Frames are classified by their module's file, because each access to `f_code`
+    is an audit event. The caller and the `above` frames beyond it are known to be sagaproof's.
     """
     frame: FrameType | None = sys._getframe(1 + above)  # noqa: SLF001  # documented
-    stack, place, skipped = getcurrent(), "", 0
-    while frame is not None:
+    places: list[str] = []
+    stack, skipped = getcurrent(), 0
+    while frame is not None and len(places) < most:
         if not _verdicts[frame.f_globals.get("__file__")]:
             file = frame.f_code.co_filename
-            if not _verdicts[file]:
-                here = _places[file, frame.f_lineno]
-                if place and here != place:
-                    return _places[place, here]
-                place = here
-        elif place:
+            if not _verdicts[file] and (here := _places[file, frame.f_lineno]) not in places:
+                places.append(here)
+                skipped = 0
+        elif places:
             skipped += 1
             if skipped > _DECORATOR_FRAMES_MAX or frame.f_globals["__file__"].startswith(_HERE):
-                return place  # a framework, or sagaproof, called this function
+                break  # a framework, or sagaproof, called this function
         frame = frame.f_back
         if frame is None and stack.parent is not None:  # a greenlet's stack continues in its parent
             stack = stack.parent
             frame = stack.gr_frame
-    return place
+    return tuple(places)
 
 
 def running_functions() -> set[str]:

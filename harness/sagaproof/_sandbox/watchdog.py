@@ -344,7 +344,7 @@ class Watchdog:
         if self._strikes == 1:
             self.hung_at = site
             self._due = now + _AGAIN_S
-        return f"hung for {limit_s:g} s of real time at {site}"
+        return f"hung at {site} (the limit is {self.limit_s:g} s of real time)"
 
     def _limit_at(self, frame: FrameType, now: float) -> float:
         """Return the limit of a run that is now at this frame.

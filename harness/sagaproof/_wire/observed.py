@@ -98,7 +98,7 @@ class ObservedSystem(System):
         """The notes that some run has shown to be needless, whether it came before or after them."""
         self.details: dict[str, None] = {}
         """The notices that only restate a declaration."""
-        self.assumptions: dict[str, None] = {}
+        self.assumptions: dict[str, str] = {}  # each with the way to change it
         """The notes that say which exceptions its client is assumed to raise."""
         self.awaited_methods: set[str] = set()
         """The plain methods of an object that have returned an awaitable."""
@@ -291,8 +291,8 @@ class ObservedSystem(System):
             return None
         if self.spec.is_activities and endpoint.key == ACTIVITY_KEY:
             self.assumptions.setdefault(
-                "the declared activities are assumed to be idempotent, as Temporal requires; pass key=False "
-                "to write() for one that is not"
+                "the declared activities are assumed to be idempotent, as Temporal requires",
+                "pass key=False to write() for one that is not",
             )
         elif endpoint.key != endpoint.aws.token:
             self.details.setdefault(

@@ -37,6 +37,7 @@ class DecisionRefused(SagaError):
 
     def __init__(self, reason: Reason, text: str) -> None:
         self.reason: Reason = reason
+        self._text = text
         super().__init__(f"{reason}: {text}")
 
 

@@ -147,7 +147,7 @@ class Ruling(NamedTuple):
     @property
     def warning(self) -> str:
         """The finding of the rule, and the reason why it is only a warning."""
-        return f"{self.harm.says}; only a warning, because {self.harm.excuse} [{self.rule.slug}]"
+        return f"{self.harm.says}; only a warning, because {self.harm.excuse} [{self.rule.mistake}]"
 
 
 def rulings_of(trials: Trials) -> list[Ruling]:

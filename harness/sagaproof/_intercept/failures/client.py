@@ -61,10 +61,7 @@ class Client:
         ]
         if not guesses:
             return ""
-        return (
-            f"{self.name} is assumed to raise {', '.join(guesses)}; to change that, pass "
-            'errors={"status": ..., "timeout": ..., "connection": ...} to observed()'
-        )
+        return f"{self.name} is assumed to raise {', '.join(guesses)}"
 
     def fail(
         self,

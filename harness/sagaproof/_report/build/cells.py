@@ -17,6 +17,9 @@ from sagaproof._search.campaign import Campaign, Cell
 NOT_IN_SHARD: Final = "not in this shard: "
 """Prefix of the reason for a cell that this shard has no plan for. The rest applies if no shard has one."""
 
+NO_RUN: Final = "no run "
+"""Prefix of the least specific reasons for an unreachable cell, which a merge replaces by any other."""
+
 
 class CellState(StrEnum):
     """The result for a cell. `NOT_APPLICABLE` is a blank in the grid and is not counted as a cell."""
@@ -143,11 +146,11 @@ def _why_unreachable(campaign: Campaign, where: PointClass, fault: str) -> str:
             return "no passing run reached this point, and failing plans are not extended at this level"
         most = campaign.settings.faults
         before = "without a fault" if most == 1 else f"with fewer than {most} faults"
-        return f"no run {before} reached this point, and the limit is {most} (faults={most})"
+        return f"{NO_RUN}{before} reached this point, and the limit is {most} (faults={most})"
     if FAULTS[fault].needs_key:
         return "no call here carries a key"
     if any(one.covers(where.operation, fault) for one in campaign.settings.when):
         return "when= matched no call here"
     if FAULTS[fault].needs_http:
         return "no call here is made over HTTP"
-    return "no run with a fault to spare reached this point"
+    return f"{NO_RUN}with a fault to spare reached this point"

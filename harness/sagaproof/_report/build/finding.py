@@ -46,7 +46,7 @@ def finding_part(
     `level` is the level that its replay must name, if any. `sample` is given if its script was generated.
     """
     history = finding.history
-    steps = () if history is None else timeline(history, sites, finding.calls)
+    steps = () if history is None else timeline(history, sites, _calls_concerned(finding, history))
     runs = (history, finding.twin_history) if finding.over_runs else (history,)
     part = FindingPart(
         check=finding.check,
@@ -83,6 +83,13 @@ def finding_part(
     return part.model_copy(
         update={"replay": f"pytest -k {test.name}", "snippet": test.source, "origin": origin}
     )
+
+
+def _calls_concerned(finding: Finding, history: History) -> set[int]:
+    """Return the calls that a finding names, and those because of which their effects are left."""
+    fates = fates_of(history)
+    named = (fate for fate in (*fates.left, *fates.rows) if fate.effect.call in finding.calls)
+    return {*finding.calls, *(fate.cause.index for fate in named if fate.cause is not None)}
 
 
 def _comparison_run(finding: Finding) -> str | None:

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import linecache
+from collections.abc import Collection
 from dataclasses import replace
 
 from sagaproof._checks.rules.catalogue import RULES
-from sagaproof._model.history import History
+from sagaproof._model.history import Call, History
 from sagaproof._problems.advice import advice_for
 from sagaproof._problems.cause import Cause
 from sagaproof._report.build.finding import finding_part
@@ -27,9 +28,12 @@ def occurrence_part(
     # The example is one run. Its count and its nearest passing run would differ between shards.
     example = replace(occurrence.example, plans=1)
     example.twin = example.twin if example.over_runs else None
-    advice: tuple[str, ...] = ()
+    blamed = None if history is None else _blamed_call(cause, history, example.calls)
+    if blamed is not None:
+        example.calls = (*example.calls, blamed.index)
+    advice = ""
     if example.check in RULES:
-        advice = (RULES[example.check].fix,)
+        advice = RULES[example.check].fix
     elif history is not None:
         is_machine = campaign.sample is not None
         advice = advice_for(
@@ -40,8 +44,8 @@ def occurrence_part(
         step=cause.step,
         unless=cause.unless,
         severity=cause.severity({} if history is None else history.operations),
-        location=_location(cause, history, sites) if cause.operation else None,
-        advice=advice,
+        location=_location(cause, blamed, history, sites) if cause.operation else None,
+        advice=(advice,) if advice else (),
         findings=tuple(sorted(map(str, occurrence.findings))),
         example=finding_part(
             example, campaign.name, sites, level, campaign.sample, policy=policy_of(campaign.settings)
@@ -49,13 +53,38 @@ def occurrence_part(
     )
 
 
-def _location(cause: Cause, history: History | None, sites: PathShortener) -> LocationPart:
-    """Locate the call. A line that sends several operations is in a helper, so its caller is used."""
-    place, _, caller = cause.site.partition(" < ")
-    if caller and history is not None:
-        calls = (*history.calls, *(history.twin or history).calls)
-        sent = {call.operation.full for call in calls if call.first.site.partition(" < ")[0] == place}
-        place = caller if len(sent) > 1 else place
+def _blamed_call(cause: Cause, history: History, about: Collection[int]) -> Call | None:
+    """Return the call of a cause. Of several from one site, it is one that the finding is about."""
+    calls = [
+        call
+        for call in history.calls
+        if (call.operation.full, call.first.site) == (cause.operation, cause.site)
+    ]
+    return min(calls, key=lambda call: call.index not in about, default=None)
+
+
+def _places(call: Call) -> list[str]:
+    return [*call.first.site.split(" < "), *call.first.callers]
+
+
+def _place_of_step(places: list[str], history: History) -> str:
+    """Return the innermost line that serves the fewest operations. One that serves several is in a helper."""
+    calls = (*history.calls, *(history.twin or history).calls)
+    served = {
+        place: len({call.operation.full for call in calls if place in _places(call)}) for place in places
+    }
+    if served[places[0]] > 1:
+        places = places[1:] or places
+    return min(places, key=lambda place: max(served[place], 1))
+
+
+def _location(cause: Cause, call: Call | None, history: History | None, sites: PathShortener) -> LocationPart:
+    """Locate a cause. Without a `call`, it is one that only the fault-free run makes, or a rule's place."""
+    places = cause.site.split(" < ")
+    place = places[0]
+    if history is not None:
+        call = call or _blamed_call(cause, history.twin or history, ())
+        place = _place_of_step(places if call is None else _places(call), history)
     file, _, line = place.rpartition(":")
     if not line.isdigit():
         return LocationPart(operation=cause.operation)

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from sagaproof._report.findings import Group, group_by_run, is_new
 from sagaproof._report.html.state import Leftover, StateRow, leftovers, state_rows
+from sagaproof._report.problems import problem_id_of
 from sagaproof._report.schema import FindingPart, ScenarioPart, Step, ToldPart
 from sagaproof._report.text.trace import excerpt
 
@@ -117,11 +118,15 @@ def _system(step: Step) -> str:
 
 
 class CardView(NamedTuple):
-    """The findings of one run. `classification` is "new", "known" (in the baseline) or "expected"."""
+    """The findings of one run. `classification` is "new", "known" (in the baseline) or "expected".
+
+    `problem_ids` has the problem behind each finding, by the finding's anchor.
+    """
 
     anchor: str
     lead: FindingPart
     also: tuple[tuple[str, FindingPart], ...]
+    problem_ids: dict[str, str]
     scenario: str
     classification: str
     leftovers: tuple[Leftover, ...]
@@ -164,6 +169,7 @@ def _card(group: Group, scenario: ScenarioPart, anchor_of: Mapping[int, str]) ->
         anchor=anchor_of[id(lead)],
         lead=lead,
         also=tuple((anchor_of[id(finding)], finding) for finding in group.also),
+        problem_ids={anchor_of[id(one)]: problem_id_of(one, scenario) for one in (lead, *group.also)},
         scenario=scenario.name,
         classification=_classification([lead, *group.also], scenario),
         leftovers=leftovers(lead),

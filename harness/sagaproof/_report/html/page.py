@@ -13,7 +13,7 @@ from markupsafe import Markup
 
 from sagaproof._checks.mistakes import SEVERITIES
 from sagaproof._report.build.cells import GLYPHS
-from sagaproof._report.check_docs import effect_of
+from sagaproof._report.check_docs import effect_of, explain_command
 from sagaproof._report.failure_table import HEADINGS, cells_of, leftovers_text
 from sagaproof._report.formatting import group_by_message, plural
 from sagaproof._report.html.finding import CardView, anchors, cards, outcome_text
@@ -81,7 +81,7 @@ def _environment() -> Environment:
         keep_trailing_newline=True,
     )
     found.filters.update(value=value_text, outcome=outcome_text, place=_file_names, plural=plural)
-    found.filters.update(effect=effect_of, meaning=meaning_of, label=state_label)
+    found.filters.update(effect=effect_of, explain=explain_command, meaning=meaning_of, label=state_label)
     return found
 
 
@@ -120,7 +120,7 @@ def _scenario_view(
 
 
 def _facets(
-    one: ProblemView | CardView, problems: Iterable[ProblemView], runs: Sequence[CardView]
+    one: ProblemView | CardView, problems: Sequence[ProblemView], runs: Sequence[CardView]
 ) -> dict[str, list[str]]:
     """Return the values by which each filter selects a problem or a finding card."""
     findings = [finding for _, finding in one.findings]
@@ -128,7 +128,7 @@ def _facets(
         "scenario": [one.scenario],
         "severity": sorted({problem.part.severity for problem in problems}),
         "status": [one.classification],
-        "check": sorted({finding.check for finding in findings}),
+        "problem": sorted({problem.part.id for problem in problems}),
         "fault at": sorted({where.partition("/")[0] for finding in findings for where in finding.where}),
         "outcome": sorted({finding.claim or "none" for finding in findings}),
         "faults": sorted({str(len(card.lead.faults)) for card in runs}),

@@ -7,7 +7,15 @@ from typing import Final
 
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.point import Phase, PointClass
-from sagaproof._report.build.cells import COVERED, GLYPHS, NOT_IN_SHARD, CellState, empty_cell, state_of
+from sagaproof._report.build.cells import (
+    COVERED,
+    GLYPHS,
+    NO_RUN,
+    NOT_IN_SHARD,
+    CellState,
+    empty_cell,
+    state_of,
+)
 from sagaproof._report.build.grid import row_order
 from sagaproof._report.merge.counts import smallest
 from sagaproof._report.schema import GridCellPart, GridPart, GridRowPart
@@ -99,7 +107,7 @@ def _rank(cell: GridCellPart) -> tuple[float, int, bool]:
     place: float = _RANKS.index(cell.state) if known else len(_RANKS) + (cell.state == "not applicable")
     if cell.suspect and cell.state == "pruned":
         place = _RANKS.index("violated") + 0.5
-    return (place, -cell.runs, "no run with" in cell.reason)
+    return (place, -cell.runs, cell.reason.removeprefix(NOT_IN_SHARD).startswith(NO_RUN))
 
 
 def finalize_cell(cell: GridCellPart) -> GridCellPart:

@@ -7,9 +7,11 @@ from collections.abc import Sequence
 from typing import Final
 
 from sagaproof._checks.mistakes import Mistake
+from sagaproof._report.check_docs import explain_command
 from sagaproof._report.findings import Group
 from sagaproof._report.formatting import shorten
-from sagaproof._report.schema import FindingPart, LocationPart, ProblemPart
+from sagaproof._report.problems import problem_id_of
+from sagaproof._report.schema import FindingPart, LocationPart, ProblemPart, ScenarioPart
 from sagaproof._report.text.trace import short_trace_lines, trace_lines
 
 _SLUG_WIDTH: Final = 27
@@ -31,7 +33,7 @@ _NEEDS_EVIDENCE: Final = {
 def problem_card(problem: ProblemPart, *, width: int = 100, verbose: bool = True) -> list[str]:
     """Render a problem like a compiler error, within `width` except for commands and paths.
 
-    Without `verbose`, it has only the main places and rows, and neither its checks nor a regression test.
+    Without `verbose`, it has only the main places and rows, and no regression test.
     """
     width = max(width, 40)
     head = _wrapped(f" {problem.severity}: ", f"{problem.title} [{problem.id}]", width)
@@ -55,11 +57,8 @@ def _result_and_fix(problem: ProblemPart, width: int, *, verbose: bool) -> list[
         lines += _wrapped("   guess   ", guess, width)
     lines += _wrapped("   fix     ", problem.fix, width)
     lines += _how_to_accept(problem)
-    if verbose:
-        checks = dict.fromkeys((example.check, *(key.rpartition(" [")[0] for key in problem.findings)))
-        lines += _wrapped("   checks  ", ", ".join(checks), width)
-        if example.help:
-            lines.append(f"   explain {example.help}")
+    if verbose and (command := explain_command(problem.id)):
+        lines.append(f"   explain {command}")
     if verbose or example.origin == "given":  # replaying a generated script takes a whole test
         lines += _replay(example, [example.replay])
     if problem.keep:
@@ -126,21 +125,23 @@ def _locations(locations: Sequence[LocationPart], width: int, *, verbose: bool) 
     return lines
 
 
-def card(finding: FindingPart, also: Sequence[FindingPart] = (), *, width: int = 100) -> list[str]:
-    """Render a finding within `width`, except for commands. `also` are other findings of the same run."""
-    width = max(width, 40)
-    return [
-        *_title(finding, width),
-        *trace_lines(finding, width=width),
-        *_wrapped("   because ", finding.because, width),
-        *(line for other in also for line in _wrapped(f"   also: {other.check}  ", other.says, width)),
-        *([f"   explain {finding.help}"] if finding.help else []),
-        *_replay(finding, Group(finding, tuple(also)).replays),
-    ]
+def card(group: Group, scenario: ScenarioPart, *, width: int = 100) -> list[str]:
+    """Render the findings of one run within `width`, except for commands."""
+    width, finding = max(width, 40), group.lead
+    problem = problem_id_of(finding, scenario)
+    lines = [*_title(problem, finding, width), *trace_lines(finding, width=width)]
+    lines += _wrapped("   because ", finding.because, width)
+    for other in group.also:
+        lines += _wrapped("   also    ", f"{other.says} [{problem_id_of(other, scenario)}]", width)
+    # Only here does the console name the checks, for those who want to skip one.
+    lines += _wrapped("   checks  ", ", ".join(one.check for one in (finding, *group.also)), width)
+    if command := explain_command(problem):
+        lines.append(f"   explain {command}")
+    return [*lines, *_replay(finding, group.replays)]
 
 
-def _title(finding: FindingPart, width: int) -> list[str]:
-    slug = f" {finding.check}".ljust(_SLUG_WIDTH) + " "
+def _title(problem: str, finding: FindingPart, width: int) -> list[str]:
+    slug = f" {problem}".ljust(_SLUG_WIDTH) + " "
     if width - len(slug) >= len(slug):
         return _wrapped(slug, finding.says, width)
     return [slug.rstrip(), *_wrapped("   ", finding.says, width)]

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 from xml.etree import ElementTree as ET
 
-from sagaproof._report.findings import is_new, unmet_expectations
+from sagaproof._report.findings import Group, is_new, unmet_expectations
 from sagaproof._report.problems import new_problems
 from sagaproof._report.schema import CheckPart, FindingPart, ProblemPart, Report, ScenarioPart
 from sagaproof._report.text.card import card, problem_card
@@ -84,16 +84,16 @@ def _check(check: CheckPart, scenario: ScenarioPart) -> ET.Element:
         failure = ET.SubElement(
             case, "failure", type=_xml_safe(check.check), message=_xml_safe(failing[0].says)
         )
-        failure.text = _xml_safe("\n".join(_cards(failing)))
+        failure.text = _xml_safe("\n".join(_cards(failing, scenario)))
     elif found:
         accepted = (f"accepted: {one.says} ({one.known or 'expected'})" for one in found)
         ET.SubElement(case, "system-out").text = _xml_safe("\n".join(accepted))
     return case
 
 
-def _cards(findings: Sequence[FindingPart]) -> Iterable[str]:
+def _cards(findings: Sequence[FindingPart], scenario: ScenarioPart) -> Iterable[str]:
     for finding in findings[:_CARDS_MAX]:
-        yield from ("", *card(finding, width=_WIDTH))
+        yield from ("", *card(Group(finding), scenario, width=_WIDTH))
     if len(findings) > _CARDS_MAX:
         yield f"\n and {len(findings) - _CARDS_MAX} more, with the plan that shows each:"
         yield from (f"   {finding.plan or 'no fault'}" for finding in findings[_CARDS_MAX:])

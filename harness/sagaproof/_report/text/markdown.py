@@ -112,7 +112,7 @@ def _remarks(report: Report) -> Iterator[str]:
         words = [*(f"harness error: {error}" for error in one.errors)]
         words += [*(f"gap: {text}" for text in one.incomplete), *unmet_expectations(one)]
         texts += [f"✘ {one.name}: {text}" for text in words]
-        texts += [f"{one.name}: warning: {warning.text}" for warning in one.warnings]
+        texts += [f"{one.name}: warning: {warning.text} [{warning.kind}]" for warning in one.warnings]
     if leftovers := leftovers_text(row for one in report.scenarios for row in one.failures):
         texts.insert(0, f"{leftovers}; see the failure tables")
     if texts:

@@ -52,7 +52,8 @@ def notice_messages(scenario: ScenarioPart, *, verbose: bool) -> list[Message]:
 def effect_warnings(scenario: ScenarioPart) -> list[Message]:
     """Return a warning for each effect that the level allows to remain, with the plan that shows it."""
     return [
-        Message("warning", f"{warning.text} ({warning.plan or 'no fault'})") for warning in scenario.warnings
+        Message("warning", f"{warning.text} ({warning.plan or 'no fault'}) [{warning.kind}]")
+        for warning in scenario.warnings
     ]
 
 

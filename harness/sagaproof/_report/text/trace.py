@@ -27,8 +27,8 @@ _MARKS: Final = {
 }
 _ROWS_MAX: Final = 24
 _KEPT_AT_ENDS: Final = 2
-_ALWAYS_SHOWN: Final = {"landed", "broke", "died", "spoiled", "restarted", "gave_up", "ended"}
-_OUTCOMES: Final = {"completed", "compensated", "escalated", "refused"}
+_SERIES_MAX: Final = 5
+_ALWAYS_SHOWN: Final = {"landed", "broke", "died", "spoiled", "restarted", "gave_up", "logged", "ended"}
 _CRASH_KINDS: Final = {"died", "spoiled"}
 _HEADINGS: Final = {"asked", "gave_up", "restarted", "ended"}
 """The rows that say why the calls below them were made."""
@@ -53,44 +53,54 @@ def trace_lines(finding: FindingPart, *, width: int) -> list[str]:
 
 
 def short_trace_lines(finding: FindingPart, *, width: int, room: int) -> list[str]:
-    """Render the most relevant rows of a run in `room` lines, or in as many as its faults need."""
+    """Render the rows that the verdict rests on, and as many others as fit in `room` lines."""
     steps = _steps_of(finding)
-    if steps and steps[-1].kind == "ended" and not steps[-1].saga and steps[-1].what in finding.says:
-        steps = steps[:-1]
     labels = {fault.number: fault.text for fault in finding.faults}
     whole = _lines([Block(0, steps)], labels, width)
     if len(whole) <= room:
         return whole
+    shown = _evidence(steps)
+    for position in _by_relevance(steps):
+        if len(_lines(_blocks(steps, shown | {position}), labels, width)) <= room:
+            shown.add(position)
+    return _lines(_blocks(steps, shown), labels, width)
+
+
+def _evidence(steps: Sequence[Step]) -> set[int]:
+    """Return the positions of the rows that the verdict rests on, which no timeline omits.
+
+    Of a long series of like rows, as from a loop, the first two and the last stand for the others.
+    """
     # A fault that lasts marks many rows, of which the first is enough.
     first_rows: dict[int, int] = {}
     for position, step in enumerate(steps):
         for number in step.faults:
             first_rows.setdefault(number, position)
+    undone = {step.undoes for step in steps if step.about} - {None}
+    series: dict[tuple[str, str, str], list[int]] = {}
+    for position, step in enumerate(steps):
+        if step.about or step.number in undone or step.kind in _ALWAYS_SHOWN:
+            series.setdefault((step.kind, step.operation, step.told), []).append(position)
     shown = set(first_rows.values())
-    for position in _by_relevance(steps):
-        if len(_lines(_blocks(steps, shown | {position}), labels, width)) <= room:
-            shown.add(position)
-    lines = _lines(_blocks(steps, shown), labels, width)
-    if len(lines) <= room:
-        return lines
-    # Only the faults are left. One count at the end is shorter than one in each place where rows are omitted.
-    faults = [steps[position] for position in sorted(shown)]
-    return _lines([Block(0, faults), Block(len(steps) - len(faults), ())], labels, width)
+    for positions in series.values():
+        shown.update(positions if len(positions) <= _SERIES_MAX else (*positions[:2], positions[-1]))
+    # The tool call above a row says why the call was made, and what the agent learned of it.
+    for position in [position for position in shown if steps[position].about]:
+        shown.update(_heading_above(steps, position))
+    return shown
+
+
+def _heading_above(steps: Sequence[Step], position: int) -> list[int]:
+    return [above for above in range(position) if steps[above].kind in _HEADINGS][-1:]
 
 
 def _by_relevance(steps: Sequence[Step]) -> list[int]:
     """Return the positions of the rows worth showing, starting with those that a reader needs most."""
-    about = [position for position, step in enumerate(steps) if step.about]
     central = [position for position, step in enumerate(steps) if step.about or step.faults]
     undone = {steps[position].undoes for position in central} - {None}
-    # A finding may be about a dozen similar calls, so at first it gets only the outer two.
-    ranked = [*about[:1], *about[-1:]]
-    ranked += [position for position, step in enumerate(steps) if step.kind in _ALWAYS_SHOWN]
-    ranked += [position for position, step in enumerate(steps) if step.number in undone]
-    headings = [position for position, step in enumerate(steps) if step.kind in _HEADINGS]
+    ranked = [position for position, step in enumerate(steps) if step.number in undone]
     for position in central:
-        above = [heading for heading in headings if heading < position]
-        ranked += [position, *above[-1:]]
+        ranked += [position, *_heading_above(steps, position)]
     ranked += [position for position, step in enumerate(steps) if _is_notable(step)]
     # The reaction to a fault is at the end of a run. An agent's other tool calls would only fill the space.
     ranked += [position for position in reversed(range(len(steps))) if steps[position].kind != "asked"]
@@ -123,12 +133,13 @@ def excerpt(finding: FindingPart) -> list[Block]:
     if len(steps) <= _ROWS_MAX:
         return [Block(0, steps)]
     undone = {step.undoes for step in steps if step.about or step.faults}
-    last = len(steps) - _KEPT_AT_ENDS
+    last, evidence = len(steps) - _KEPT_AT_ENDS, _evidence(steps)
     blocks: list[Block] = []
     hidden, kept = 0, 0
     for position, step in enumerate(steps):
         is_wanted = _is_notable(step) or step.number in undone - {None}
-        if position < _KEPT_AT_ENDS or position >= last or (is_wanted and kept < _ROWS_MAX):
+        is_needed = position < _KEPT_AT_ENDS or position >= last or position in evidence
+        if is_needed or (is_wanted and kept < _ROWS_MAX):
             blocks.append(Block(hidden, (step,)))
             hidden, kept = 0, kept + 1
         else:
@@ -138,9 +149,8 @@ def excerpt(finding: FindingPart) -> list[Block]:
 
 def _steps_of(finding: FindingPart) -> Sequence[Step]:
     steps = _without_routine_writes(finding.timeline)
-    is_end = bool(steps) and steps[-1].kind == "ended" and not steps[-1].saga
-    if is_end and finding.claim in _OUTCOMES and not steps[-1].what.endswith("returned"):
-        steps = steps[:-1]  # the title of the card already states it
+    if steps and steps[-1].kind == "ended" and steps[-1].ok and not steps[-1].saga:
+        steps = steps[:-1]  # a verdict that rests on the reported outcome states it
     return steps
 
 

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import re
 from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
-from sagaproof._model.claim import LOST_MESSAGE, Ending
+from sagaproof._model.claim import LOST_MESSAGE, Claim, Ending
 from sagaproof._model.event import (
     Blocked,
     Called,
@@ -54,9 +53,6 @@ from sagaproof._report.timeline.faults import FaultIndex
 
 _GAP_S: Final = 120.0
 """The shortest stretch of virtual time that gets a row. An ordinary timeout is shorter."""
-
-_TIME_LIMIT: Final = re.compile(r"(?<=^hung) for \S+ s of real time")
-"""A timeline comes from a replay, which may be stopped sooner than the run that the finding describes."""
 
 
 def timeline(
@@ -212,7 +208,9 @@ class _Timeline:
             return Step(kind="slept", at=round_time(event.at), what=LOST_MESSAGE)
         is_overall = position and any(one.ending for one in self._history.of(Redelivered))
         what = f"{'outcome of all deliveries: ' if is_overall else ''}{_ending(event.ending)}"
-        return Step(kind="ended", at=round_time(event.at), what=self._sites.short(what))
+        ending = event.ending
+        is_stated = ending.how == "returned" and not ending.is_implied and ending.claim is not Claim.RAISED
+        return Step(kind="ended", at=round_time(event.at), what=self._sites.short(what), ok=is_stated)
 
     def _joins(self, event: Slept | StoreWrite) -> bool:
         last = self._row[-1] if self._row else None
@@ -262,7 +260,7 @@ def _ending(ending: Ending) -> str:
     if ending.claim is not None and ending.how == "returned":
         return "reported a failure" if ending.claim.value == "raised" else f"reported '{ending.claim.value}'"
     if ending.how == "hung" and ending.where:
-        return f"the saga {_TIME_LIMIT.sub('', ending.where)}"
+        return f"the saga {ending.where}"
     where = f" at {ending.where}" if ending.where else ""
     if not ending.errors:
         return f"{ending.how}{where}"

@@ -335,10 +335,14 @@ def json_copy(value: Any) -> Any:
 
 
 def describe_error(error: BaseException) -> str:
-    """Format an error as "Type: message", even if its `__str__` raises."""
-    try:
-        text = str(error)
-    except Exception:  # noqa: BLE001 - a user's `__str__` may raise
-        text = "(its text cannot be read)"
-    name = type(error).__name__
+    """Format an error as "Type: message"."""
+    name, text = type(error).__name__, message_of(error)
     return f"{name}: {text}" if text else name
+
+
+def message_of(error: BaseException) -> str:
+    """Return the message of an error, even if its `__str__` raises."""
+    try:
+        return str(error)
+    except Exception:  # noqa: BLE001 - a user's `__str__` may raise
+        return "(its text cannot be read)"

@@ -16,7 +16,7 @@ from typing import Any, Final, TypeAlias
 from temporalio import activity
 
 from sagaproof.saga._cases.case import Case
-from sagaproof.saga._engine.core import Config, describe_error
+from sagaproof.saga._engine.core import Config, message_of
 from sagaproof.saga._engine.escalation import classify_desk_error
 from sagaproof.saga._engine.pivot import PivotView
 from sagaproof.saga._engine.ports import is_async
@@ -61,7 +61,7 @@ def _define(
         try:
             return await work(request)
         except Exception as error:  # noqa: BLE001 - any error of a tool is classified
-            text = describe_error(error).partition(": ")[2]
+            text = message_of(error)
             wait = retry_after(error, time.time())
             failure = wire.encode_error(
                 error,

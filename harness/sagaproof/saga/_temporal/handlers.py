@@ -155,8 +155,9 @@ class Handlers:
         try:
             yield
         except (DecisionRefused, SagaMisuse, BadArguments) as error:
-            reason = error.reason if isinstance(error, DecisionRefused) else "impossible"
-            text = str(error).removeprefix(f"{reason}: ")
+            reason, text = "impossible", str(error)
+            if isinstance(error, DecisionRefused):
+                reason, text = error.reason, error._text  # noqa: SLF001  # the client adds the reason again
             for hosted in self.sagas.values():
                 text = hosted.core.redactor.text(text)
             raise ApplicationError(text, reason, type=wire.REFUSED, non_retryable=True) from None
