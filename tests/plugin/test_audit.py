@@ -453,3 +453,36 @@ def test_the_scan_names_calls_that_it_did_not_understand(example):
     ran = example({"notes": notes, "test_notes": test}).run("--saga-scan", "-q").came_to(0, passed=1)
     ran.shows("assumed .*create_entry")
     ran.says("::test_keep: 2 writes").does_not_say("add_record")
+
+
+def test_a_problem_is_located_outside_the_helpers_that_the_suite_shares(example):
+    app = """
+        import requests
+
+        def request(path):
+            return requests.post("https://shop.test" + path, json={"amount": 5})
+
+        def post(path):
+            return request(path)
+
+        def pay():
+            post("/charges")
+
+        def ship():
+            post("/parcels").raise_for_status()
+
+        def ping():
+            request("/pings").raise_for_status()
+    """
+    test = """
+        import app, pytest, responses
+
+        @responses.activate
+        @pytest.mark.parametrize("action", [app.pay, app.ship, app.ping])
+        def test_action(action):
+            for path in ("charges", "parcels", "pings"):
+                responses.post(f"https://shop.test/{path}", json={"id": "x_1"})
+            action()
+    """
+    ran = example({"app": app, "test_app": test}).run(*AUDIT)
+    assert re.findall(r"--> app.py:\d+ +(.*)", ran.output) == ['post("/charges")']

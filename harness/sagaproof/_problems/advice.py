@@ -222,6 +222,7 @@ _WITHOUT_COMPENSATION: Final = {
     Order.MODEL: "escalate with its id when the agent gives up",
 }
 
+_TYPICAL_STEP: Final = Operation("service", "step", EffectClass.COMPENSABLE)
 _IN_EXPLORE: Final = {"{delivery}": "delivery=", "{best_effort}": "best_effort=", "{options}": "@explore"}
 _IN_A_MACHINE: Final = {
     "{delivery}": '"delivery": ',
@@ -239,8 +240,8 @@ def advice_for(
     """
     operation, specific = operations.get(cause.operation), _SPECIFIC.get(cause.mistake)
     text = _GENERAL.get(cause.mistake, "")
-    if operation is not None and specific is not None:
-        text = " ".join(specific(operation, operations, cause.conduct))
+    if specific is not None and (operation is not None or not text):
+        text = " ".join(specific(operation or _TYPICAL_STEP, operations, cause.conduct))
     if engine == "temporal":
         text = temporal_advice(cause, operation) or text
     report = "" if cause.conduct.reported else _how_to_report(operations, level)
@@ -254,7 +255,7 @@ def advice_for(
 
 def general_advice(mistake: Mistake) -> str:
     """Return the fix for a typical service, which has idempotency keys and compensation by id."""
-    step = Operation("service", "step", EffectClass.COMPENSABLE)
+    step = _TYPICAL_STEP
     undo = Operation("service", "undo", EffectClass.COMPENSABLE, undoes=(step.name,))
     text = advice_for(Cause(mistake, step.full), {step.full: step, undo.full: undo}, "standard")
     text = text.replace(f'"{OPERATIONS}"', "...").replace(OPERATIONS, "the call")

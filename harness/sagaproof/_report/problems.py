@@ -147,10 +147,10 @@ def reason_of_findings(problem: ProblemPart, findings: Iterable[FindingPart]) ->
     return reasons[0] if reasons and all(reasons) else None
 
 
-def problem_id_of(finding: FindingPart, scenario: ScenarioPart) -> str:
+def problem_id_of(finding: FindingPart, problems: Iterable[ProblemPart]) -> str:
     """Return the id of the most harmful problem that causes a finding, or else the slug of its check."""
     key = finding_key(finding)
-    return next((problem.id for problem in scenario.problems if key in problem.findings), finding.check)
+    return next((problem.id for problem in problems if key in problem.findings), finding.check)
 
 
 def findings_of(problem: ProblemPart, scenario: ScenarioPart) -> tuple[FindingPart, ...]:

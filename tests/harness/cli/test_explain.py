@@ -11,20 +11,26 @@ from typing import get_args
 
 import pytest
 from rich.console import Console
+from tests import campaigns
 from tests.messages import assert_any_message, assert_message
 
 from sagaproof import ToolError, World, explore, testing
+from sagaproof._api.explored_test import exploration_of
 from sagaproof._api.failure import CampaignFailed
 from sagaproof._checks import catalogue
+from sagaproof._checks.fate.policy import Kind
 from sagaproof._checks.mistakes import Mistake
+from sagaproof._checks.rules.catalogue import RULES
 from sagaproof._cli import main as cli
 from sagaproof._cli.explain import explanation_page, print_explanation
+from sagaproof._cli.problem_pages import EXAMPLES
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._report.build.scenario import build
 from sagaproof._report.check_docs import effect_of, error_pages, explain_command, explanations
 from sagaproof._report.html.page import as_html
 from sagaproof._report.json_file import as_json
-from sagaproof._report.schema import GatePart, Report
+from sagaproof._report.schema import GatePart, Report, WarningPart
+from sagaproof._search import pruning
 from sagaproof._search.coverage import UNDO_NEVER_RUN
 from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.levels import LEVELS
@@ -50,11 +56,11 @@ def test_a_page_is_laid_out_on_a_terminal() -> None:
     assert "```" not in seen.getvalue()
 
 
-def test_without_a_slug_every_problem_and_check_has_a_line(capsys: pytest.CaptureFixture[str]) -> None:
+def test_without_a_slug_every_problem_and_warning_has_a_line(capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(["explain"]) == 0
     lines = capsys.readouterr().out.splitlines()
     first_words = [line.split()[0] for line in lines if re.match(r"  \S", line)]
-    assert first_words == [*sorted(Mistake), *(check.slug for check in catalogue.ALL)]
+    assert first_words == [*sorted(Mistake), *get_args(Kind)]
 
 
 def test_every_id_in_the_source_has_a_page() -> None:
@@ -69,6 +75,10 @@ def test_every_id_in_the_source_has_a_page() -> None:
     states = [*(state.slug for state in sometimes()), "agent-gave-up-at-depth-7"]
     for name in (
         *Mistake,
+        *get_args(WarningPart.model_fields["kind"].annotation),
+        *(check.slug for check in catalogue.ALL),
+        *RULES,
+        *pruning.RULES,
         *error_pages(),
         *LEVELS,
         *families,
@@ -79,6 +89,16 @@ def test_every_id_in_the_source_has_a_page() -> None:
         "M01",
     ):
         assert f"# {name}\n" in explanation_page(name)
+
+
+@pytest.mark.parametrize("mistake", EXAMPLES)
+def test_the_example_on_the_page_of_a_problem_has_that_problem(mistake):
+    page = explanation_page(mistake)
+    bug, _fix = re.findall(r"```python\n(.*?)```", page.partition("## An example")[2], re.DOTALL)
+    names = {"__name__": "page"}
+    exec(compile(bug, "page.py", "exec"), names)
+    [test] = filter(exploration_of, names.values())
+    assert mistake in campaigns.problems(campaigns.attempt(test))
 
 
 def test_an_id_can_be_pasted_with_its_brackets() -> None:
@@ -169,7 +189,7 @@ def report() -> Report:
 
     with pytest.raises(CampaignFailed) as failed:
         lies()  # type: ignore[call-arg]  # the world is made for it
-    assert f"\n   explain sagaproof explain {SLUG}\n   replay  " in str(failed.value)
+    assert "\n   explain sagaproof explain false-outcome\n   replay  " in str(failed.value)
     assert failed.value.campaign is not None
     return build([Outcome(failed.value.campaign)])
 
@@ -182,6 +202,6 @@ def test_a_finding_in_json_says_how_to_read_more(report: Report) -> None:
 
 def test_a_finding_on_the_page_says_what_its_check_is_for(report: Report) -> None:
     html = as_html(report)
-    assert f'<span class="slug" title="{effect_of(SLUG)}">{SLUG}</span>' in html
-    assert f">sagaproof explain {SLUG}</code>" in html
+    assert f'<code title="{effect_of(SLUG)}">{SLUG}</code>' in html
+    assert '<span class="slug">false-outcome</span>' in html
     assert not re.search(r"(?:href|src)=[\"'](?!#)", html), "only links into the page itself"

@@ -13,7 +13,7 @@ SEND = Operation("mail", "send", EffectClass.IRREVERSIBLE)
 
 def fix_of(mistake, order, **options):
     cause = Cause(mistake, SEND.full, conduct=Conduct(order=order))
-    return " ".join(advice_for(cause, {SEND.full: SEND}, "basic", **options))
+    return advice_for(cause, {SEND.full: SEND}, "basic", **options)
 
 
 @pytest.mark.parametrize("mistake", [Mistake.COMPENSATION_AFTER_PIVOT, Mistake.MISSING_COMPENSATION])

@@ -169,7 +169,9 @@ def _card(group: Group, scenario: ScenarioPart, anchor_of: Mapping[int, str]) ->
         anchor=anchor_of[id(lead)],
         lead=lead,
         also=tuple((anchor_of[id(finding)], finding) for finding in group.also),
-        problem_ids={anchor_of[id(one)]: problem_id_of(one, scenario) for one in (lead, *group.also)},
+        problem_ids={
+            anchor_of[id(one)]: problem_id_of(one, scenario.problems) for one in (lead, *group.also)
+        },
         scenario=scenario.name,
         classification=_classification([lead, *group.also], scenario),
         leftovers=leftovers(lead),

@@ -11,7 +11,7 @@ from sagaproof._report.check_docs import explain_command
 from sagaproof._report.findings import Group
 from sagaproof._report.formatting import shorten
 from sagaproof._report.problems import problem_id_of
-from sagaproof._report.schema import FindingPart, LocationPart, ProblemPart, ScenarioPart
+from sagaproof._report.schema import FindingPart, LocationPart, ProblemPart
 from sagaproof._report.text.trace import short_trace_lines, trace_lines
 
 _SLUG_WIDTH: Final = 27
@@ -125,14 +125,23 @@ def _locations(locations: Sequence[LocationPart], width: int, *, verbose: bool) 
     return lines
 
 
-def card(group: Group, scenario: ScenarioPart, *, width: int = 100) -> list[str]:
-    """Render the findings of one run within `width`, except for commands."""
-    width, finding = max(width, 40), group.lead
-    problem = problem_id_of(finding, scenario)
+def card(
+    finding: FindingPart,
+    also: Sequence[FindingPart] = (),
+    *,
+    problems: Sequence[ProblemPart] = (),
+    width: int = 100,
+) -> list[str]:
+    """Render a finding within `width`, except for commands, under the id that it has in `problems`.
+
+    `also` are other findings of the same run.
+    """
+    width, group = max(width, 40), Group(finding, tuple(also))
+    problem = problem_id_of(finding, problems)
     lines = [*_title(problem, finding, width), *trace_lines(finding, width=width)]
     lines += _wrapped("   because ", finding.because, width)
     for other in group.also:
-        lines += _wrapped("   also    ", f"{other.says} [{problem_id_of(other, scenario)}]", width)
+        lines += _wrapped("   also    ", f"{other.says} [{problem_id_of(other, problems)}]", width)
     # Only here does the console name the checks, for those who want to skip one.
     lines += _wrapped("   checks  ", ", ".join(one.check for one in (finding, *group.also)), width)
     if command := explain_command(problem):

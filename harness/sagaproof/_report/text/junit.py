@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 from xml.etree import ElementTree as ET
 
-from sagaproof._report.findings import Group, is_new, unmet_expectations
+from sagaproof._report.findings import is_new, unmet_expectations
 from sagaproof._report.problems import new_problems
 from sagaproof._report.schema import CheckPart, FindingPart, ProblemPart, Report, ScenarioPart
 from sagaproof._report.text.card import card, problem_card
@@ -93,7 +93,7 @@ def _check(check: CheckPart, scenario: ScenarioPart) -> ET.Element:
 
 def _cards(findings: Sequence[FindingPart], scenario: ScenarioPart) -> Iterable[str]:
     for finding in findings[:_CARDS_MAX]:
-        yield from ("", *card(Group(finding), scenario, width=_WIDTH))
+        yield from ("", *card(finding, problems=scenario.problems, width=_WIDTH))
     if len(findings) > _CARDS_MAX:
         yield f"\n and {len(findings) - _CARDS_MAX} more, with the plan that shows each:"
         yield from (f"   {finding.plan or 'no fault'}" for finding in findings[_CARDS_MAX:])

@@ -153,5 +153,5 @@ def problems_text(scenario: ScenarioPart, *, width: int = 100, verbosity: int = 
     if verbosity > 1 and groups:
         lines += ["", " all findings:"]
         for group in groups:
-            lines += ["", *card(group, scenario, width=width)]
+            lines += ["", *card(group.lead, group.also, problems=problems, width=width)]
     return lines
