@@ -172,7 +172,7 @@ _GENERAL: Final[dict[str, str]] = {
 _STABLE_KEY: Final[dict[Repeat | None, str]] = {
     Repeat.REDELIVERY: "Derive it from the id of the message or request, which a redelivery does not change.",
     Repeat.RESUME: "Store it before the call, so that the recovery sends the same key.",
-    Repeat.AGENT: "Derive it from the order and the step, because a new tool call has a new call id.",
+    Repeat.AGENT: "Derive it from the order and the step, and not from the call id, which may change.",
     Repeat.FRAMEWORK: "Derive it from the arguments of the function that the framework runs again.",
 }
 """Where the key of a repeated request has to come from, by who repeats it."""
@@ -214,7 +214,7 @@ _BY_MODEL: Final[dict[Repeat | None, str]] = {
 _WHEN_TO_COMPENSATE: Final = {
     Order.SAGA: "a later step fails",
     Order.TOOL: "its tool fails halfway",
-    Order.MODEL: "the agent gives up or its run raises",
+    Order.MODEL: "the agent gives up or ends in any other failure",
 }
 _WITHOUT_COMPENSATION: Final = {
     Order.SAGA: "make this step the last one",
@@ -395,6 +395,8 @@ def _missing_compensation(operation: Operation, operations: Operations, conduct:
         yield f"If {when}, restore the previous value of {OPERATIONS}."
     elif operation.is_assumed:
         yield f"If {when}, take {OPERATIONS} back, provided that the service can. Otherwise {otherwise}."
+    elif undos and operation.cls is EffectClass.IRREVERSIBLE:  # its undo only fences a late request
+        yield f"{OPERATIONS} cannot be taken back, so {otherwise}."
     elif undos:
         yield f"If {when}, compensate {operation.full} by passing its id to {undos[0]}."
     elif operation.vendor is not None:

@@ -201,7 +201,7 @@ def _if_reversible(when: Circumstance = _always) -> Circumstance:
 
 _M, _R = Mistake, Reason
 _ANY: Final = frozenset({*Reason, None})
-_FINAL: Final = {_R.NO_WAY_BACK, _R.NOTHING_FAILED, _R.INTERRUPTED}
+_FINAL: Final = {_R.NO_WAY_BACK, _R.NOTHING_FAILED, _R.INTERRUPTED, _R.OUTCOME_UNKNOWN}
 _NOTHING_REPORTED: Final = (_M.MISSING_COMPENSATION, _M.SILENT_COMPENSATION_FAILURE, _M.UNKNOWN_OUTCOME)
 _SILENT: Final = _M.SILENT_COMPENSATION_FAILURE
 _AFTER_RESTART: Final = ((Case.has_restarted, _M.FORGOTTEN_AFTER_CRASH),)

@@ -1,6 +1,7 @@
 """A problem has one id, points at the step, shows its evidence, and has a short fix."""
 
 import itertools
+import logging
 import re
 from contextlib import suppress
 
@@ -68,6 +69,40 @@ def test_the_arrow_passes_every_helper_that_other_steps_share(plan, problem):
     assert [one.source.partition(",")[0] for one in found.locations] == [
         "client(world.direct.billing.issue_credit"
     ]
+
+
+def test_the_arrow_passes_a_helper_although_the_run_has_one_call():
+    @explore(level="basic")
+    def credit(world):
+        world.billing.add_customer("cus_7")
+        client(world.direct.billing.issue_credit, customer="cus_7", amount=900)
+
+    [found] = part_of(credit, "billing.issue_credit.1=lost").problems
+    assert found.locations[0].source.startswith("client(world.direct.billing.issue_credit")
+
+
+def test_the_arrow_stays_in_a_rollback_that_is_called_for_several_reasons():
+    @explore(level="basic")
+    def refund(world):
+        world.billing.add_customer("cus_7")
+        credit = world.direct.billing.issue_credit(customer="cus_7", amount=900)["id"]
+
+        def roll_back(reason):
+            logging.getLogger("app").info(reason)
+            with suppress(ToolError):
+                world.direct.billing.reverse_credit(credit_id=credit)
+            return "compensated"
+
+        try:
+            world.direct.mail.send(to="kim@acme.test", subject="Credited", body="Sorry")
+        except ToolError:
+            return roll_back("rejected")
+        except ConnectionError:
+            return roll_back("refused")
+        return "completed"
+
+    [found] = part_of(refund, "mail.send.1=422,billing.reverse_credit.1=503").problems
+    assert found.locations[0].source.startswith("world.direct.billing.reverse_credit(")
 
 
 def test_the_arrow_stays_in_a_function_that_serves_one_step():
@@ -244,3 +279,34 @@ def test_escalating_instead_of_compensating_after_a_rejected_pivot_is_no_false_o
         return "completed"
 
     assert problems(explored(refund, "mail.send.1=422")) == {"missing-compensation"}
+
+
+def test_a_reported_rollback_after_one_mail_and_a_failed_one_is_about_the_pivot():
+    @explore(level="basic")
+    def notify(world):
+        try:
+            for subject in ("Credited", "Closed"):
+                world.direct.mail.send(to="kim@acme.test", subject=subject, body="Sorry")
+        except ToolError:
+            return "compensated"
+        return "completed"
+
+    assert problems(explored(notify, "mail.send.2=503")) == {"compensation-after-pivot"}
+
+
+def test_a_step_that_was_logged_instead_of_compensated_is_called_that():
+    @explore(level="basic")
+    def book(world):
+        world.ledger.add_account("goodwill")
+        world.ledger.add_account("cash")
+        world.crm.add_ticket("9104")
+        transfer = world.direct.ledger.post_transfer(debit="goodwill", credit="cash", amount=5)["id"]
+        try:
+            world.direct.crm.set_ticket_status(ticket_id="9104", status="solved")
+        except ToolError:
+            logging.getLogger("app").exception("%s is left", transfer)
+            raise
+
+    [problem] = part_of(book, "crm.set_ticket_status.1=422").problems
+    assert "only logged" in problem.example.says
+    assert problem.example.timeline[0].remark == "tr_1"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from sagaproof._checks.analysis.wording import accepted_text, any_of_text, call_at, effect_text, reported
 from sagaproof._checks.base import Builtin, Mistake, Traits, about
 from sagaproof._checks.fate.derive import fates_of
-from sagaproof._checks.fate.record import Reason, State
+from sagaproof._checks.fate.record import Reason, State, Visibility
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
@@ -50,8 +50,15 @@ class NoSilentResidue(Builtin):
         if silent := [fate.effect for fate in refused]:
             call = history.calls[silent[0].call]
             unconfirmed = "" if call.ok else ", although the saga received no confirmation"
+            what = "was neither compensated nor escalated"
+            if (
+                refused[0].reason is Reason.NEVER_TRIED
+                and refused[0].visibility is Visibility.NAMED
+                and history.logs
+            ):
+                what = "was only logged, although it could have been compensated"
             verdict = violated(
-                f"{reported(history)}, but {effect_text(silent[0])} was neither compensated nor escalated",
+                f"{reported(history)}, but {effect_text(silent[0])} {what}",
                 because=f"{call_at(call)} was applied{unconfirmed}, and {accepted_text(history, silent[0])}",
                 calls=[effect.call for effect in silent],
             )

@@ -11,6 +11,7 @@ from sagaproof._model.history import Call, History
 from sagaproof._problems.advice import advice_for
 from sagaproof._problems.cause import Cause
 from sagaproof._report.build.finding import finding_part
+from sagaproof._report.build.step_lines import place_of_step, places_of
 from sagaproof._report.formatting import PathShortener, one_line
 from sagaproof._report.schema import LocationPart, OccurrencePart
 from sagaproof._search.campaign import Campaign, Occurrence
@@ -63,28 +64,11 @@ def _blamed_call(cause: Cause, history: History, about: Collection[int]) -> Call
     return min(calls, key=lambda call: call.index not in about, default=None)
 
 
-def _places(call: Call) -> list[str]:
-    return [*call.first.site.split(" < "), *call.first.callers]
-
-
-def _place_of_step(places: list[str], history: History) -> str:
-    """Return the innermost line that serves the fewest operations. One that serves several is in a helper."""
-    calls = (*history.calls, *(history.twin or history).calls)
-    served = {
-        place: len({call.operation.full for call in calls if place in _places(call)}) for place in places
-    }
-    if served[places[0]] > 1:
-        places = places[1:] or places
-    return min(places, key=lambda place: max(served[place], 1))
-
-
 def _location(cause: Cause, call: Call | None, history: History | None, sites: PathShortener) -> LocationPart:
     """Locate a cause. Without a `call`, it is one that only the fault-free run makes, or a rule's place."""
-    places = cause.site.split(" < ")
-    place = places[0]
-    if history is not None:
-        call = call or _blamed_call(cause, history.twin or history, ())
-        place = _place_of_step(places if call is None else _places(call), history)
+    if call is None and history is not None:
+        call = _blamed_call(cause, history.twin or history, ())
+    place = place_of_step(cause.site.split(" < ") if call is None else places_of(call), history)
     file, _, line = place.rpartition(":")
     if not line.isdigit():
         return LocationPart(operation=cause.operation)

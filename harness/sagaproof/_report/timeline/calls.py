@@ -279,7 +279,8 @@ def _shown_changes(effect: Effect) -> Iterable[Change]:
 
 
 def _effect_summary(effect: Effect, tables: Tables) -> str:
-    for change in _shown_changes(effect):
+    # The object that the effect is about may not be the first row that it writes.
+    for change in sorted(_shown_changes(effect), key=lambda change: change.key != effect.ref):
         if change.before is None:
             return shorten(one_line(change.key), _VALUE_MAX)
         for _, before, _ in _fields(effect.system, change, tables):
