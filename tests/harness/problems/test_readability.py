@@ -238,10 +238,9 @@ def slugs_in(text):
     return {check.slug for check in catalogue.ALL} & set(re.findall(r"[\w-]+", text))
 
 
-def test_only_the_list_of_all_findings_names_a_check():
+def test_checks_are_named_only_in_one_line_of_a_verbose_card():
     part = part_of(refund_through_three_helpers)
-    for verbosity in (0, 1):
-        assert slugs_in("\n".join(problems_text(part, verbosity=verbosity))) == set()
+    assert slugs_in("\n".join(problems_text(part, verbosity=0))) == set()
     assert slugs_in(as_markdown(Report(scenarios=(part,)))) == set()
     lines = problems_text(part, verbosity=2, width=200)
     assert {line.split()[0] for line in lines if slugs_in(line)} == {"checks"}

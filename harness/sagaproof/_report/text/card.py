@@ -33,7 +33,7 @@ _NEEDS_EVIDENCE: Final = {
 def problem_card(problem: ProblemPart, *, width: int = 100, verbose: bool = True) -> list[str]:
     """Render a problem like a compiler error, within `width` except for commands and paths.
 
-    Without `verbose`, it has only the main places and rows, and no regression test.
+    Without `verbose`, it has only the main places and rows, and neither its checks nor a regression test.
     """
     width = max(width, 40)
     head = _wrapped(f" {problem.severity}: ", f"{problem.title} [{problem.id}]", width)
@@ -57,8 +57,12 @@ def _result_and_fix(problem: ProblemPart, width: int, *, verbose: bool) -> list[
         lines += _wrapped("   guess   ", guess, width)
     lines += _wrapped("   fix     ", problem.fix, width)
     lines += _how_to_accept(problem)
-    if verbose and (command := explain_command(problem.id)):
-        lines.append(f"   explain {command}")
+    if verbose:
+        # These are what `skip_checks` takes. A finding's key starts with its check.
+        checks = dict.fromkeys((example.check, *(key.rpartition(" [")[0] for key in problem.findings)))
+        lines += _wrapped("   checks  ", ", ".join(checks), width)
+        if command := explain_command(problem.id):
+            lines.append(f"   explain {command}")
     if verbose or example.origin == "given":  # replaying a generated script takes a whole test
         lines += _replay(example, [example.replay])
     if problem.keep:
@@ -142,7 +146,6 @@ def card(
     lines += _wrapped("   because ", finding.because, width)
     for other in group.also:
         lines += _wrapped("   also    ", f"{other.says} [{problem_id_of(other, problems)}]", width)
-    # Only here does the console name the checks, for those who want to skip one.
     lines += _wrapped("   checks  ", ", ".join(one.check for one in (finding, *group.also)), width)
     if command := explain_command(problem):
         lines.append(f"   explain {command}")
