@@ -313,7 +313,7 @@ def test_an_exception_of_the_first_saga_without_a_fault_makes_the_test_incomplet
     ("why", "row"),
     [
         ("is in a deadlock: saga 1 waits", "the saga is in a deadlock: saga 1 waits"),
-        ("hung for 1 s of real time at shop.py:3", "the saga hung at shop.py:3"),
+        ("hung at shop.py:3", "the saga hung at shop.py:3"),
     ],
 )
 def test_the_last_row_of_a_stopped_run_is_a_sentence(why, row):

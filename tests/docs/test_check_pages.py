@@ -64,9 +64,9 @@ def test_the_bug_of_a_page_is_found_by_its_check_and_told_in_the_words_that_are_
     bug, _ = page(f"{PAGES}/{slug}.md").of("python")
     campaign = campaign_in(bug.text)
     assert not campaign.errors
-    found = build_scenario(Outcome(campaign), stable=True).findings
-    shown = next(finding for finding in found if finding.check == slug)
-    require_kept(f"findings/{slug}", "\n".join(card(shown, width=80)))
+    part = build_scenario(Outcome(campaign), stable=True)
+    shown = next(finding for finding in part.findings if finding.check == slug)
+    require_kept(f"findings/{slug}", "\n".join(card(shown, problems=part.problems, width=80)))
 
 
 @pytest.mark.parametrize("slug", SLUGS)

@@ -130,8 +130,8 @@ def test_only_notifications_and_removals_before_a_creation_may_go_unchecked(exam
             requests.{unchecked}, timeout=5)
             requests.post(f"{{URL}}/orders", timeout=5).raise_for_status()
     """
-    ran = with_responses(example, body).run(*AUDIT).audited(sites=2)
-    assert ("[ignored-failure]" in ran.output) == bool(status), ran.output
+    ran = with_responses(example, body).run(*AUDIT).audited(sites=2).came_to(status, passed=1)
+    assert "[ignored-failure]" in ran.output, "what is no problem is still a warning"
 
 
 @pytest.mark.parametrize(
@@ -354,9 +354,11 @@ def test_a_problem_in_a_shared_client_names_every_operation_that_has_it(example)
     """
     project = example({"app": app, "test_app": test})
 
-    ran = project.run(*AUDIT).says("shop.post_orders").shows(r"also +shop.post_parcels")
+    ran = project.run(*AUDIT).says("shop.post_orders").shows(r"also +shop.post_parcels \(app.py:13\)")
     assert ran.output.count("[ignored-failure]") == 1
-    project.run("--saga-audit", "-v").shows(r"also +shop.post_parcels: .*--from-test .*\[ship\]")
+    project.run("--saga-audit", "-v").shows(
+        r"also +shop.post_parcels \(app.py:13\): .*--from-test .*\[ship\]"
+    )
 
 
 @pytest.mark.parametrize(("check", "status"), [("", 1), (".raise_for_status()", 0)])

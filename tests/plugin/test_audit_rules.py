@@ -3,11 +3,12 @@
 import json
 import re
 import textwrap
+from unittest.mock import patch
 
 import pytest
 from tests.plugin.audited import AUDIT, printed_command
 
-from sagaproof._checks.rules.catalogue import RULES
+from sagaproof._checks.rules.catalogue import RULES, Ruling
 
 HEAD = """
 import io, logging, requests
@@ -147,7 +148,10 @@ def project_of(example, body, here=""):
 
 def verdict(project, *arguments, apart=False):
     """Return the rules or checks behind the problems, and the rules behind the warnings."""
-    ran = project.run(*(arguments or AUDIT), "--saga-report=out", apart=apart)
+    # A warning names its problem, which several rules share.
+    text_of = Ruling.warning.fget
+    with patch.object(Ruling, "warning", property(lambda one: f"{text_of(one)} [{one.rule.slug}]")):
+        ran = project.run(*(arguments or AUDIT), "--saga-report=out", apart=apart)
     [scenario] = json.loads(ran.text("out/report.json"))["scenarios"]
     problems = [problem["example"]["check"] for problem in scenario["problems"]]
     assert ran.result.ret == bool(problems), ran.output

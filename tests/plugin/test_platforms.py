@@ -81,7 +81,7 @@ def test_without_alarm_and_fork():
         [sys.executable, "-c", SCRIPT], capture_output=True, text=True, check=False, timeout=120
     )
     assert done.returncode == 0, done.stderr
-    for expected in ("applied-once", "which this platform does not have", "hung for"):
+    for expected in ("applied-once", "which this platform does not have", "hung at"):
         assert expected in done.stdout
 
 
@@ -177,7 +177,7 @@ def test_a_blocked_run_is_stopped_without_proc():
         watchdog.begin()
         threading.Event().wait()
 
-    with Watchdog(0.05) as watchdog, pytest.raises(SagaStopped, match="hung for"):
+    with Watchdog(0.05) as watchdog, pytest.raises(SagaStopped, match="hung at"):
         block(watchdog)
 
 

@@ -29,7 +29,7 @@ _ADVICE: Final[dict[str, str]] = {
 
 
 class Listed(NamedTuple):
-    """A problem, and those that other tests show at the same lines but for other operations, by operation."""
+    """A problem, and those that other tests show in the same code for other operations, by their label."""
 
     problem: ProblemPart
     also: dict[str, ProblemPart]
@@ -48,22 +48,39 @@ def ranked_problems(actions: Iterable[ActionResult]) -> list[Listed]:
         )
     )
     by_place: dict[tuple[str, str], Listed] = {}
+    by_client: dict[tuple[str, ...], Listed] = {}
     unique = []
     for problem in problems:
         places = {(problem.id, place_of(location)) for location in problem.locations} or {
             (problem.id, problem.keep)
         }
         if not places <= by_place.keys():
-            unique.append(Listed(problem, {}))
+            listed = Listed(problem, {})
+            if client := _client_key(problem):
+                listed = by_client.setdefault(client, listed)
+            if listed.problem is problem:
+                unique.append(listed)
+            else:
+                [location] = problem.locations
+                listed.also.setdefault(f"{location.operation} ({place_of(location)})", problem)
             for place in places:
-                by_place.setdefault(place, unique[-1])
+                by_place.setdefault(place, listed)
             continue
         # One line of a client can send many operations, and the example may be the most harmless of them.
         for location in problem.locations:
             listed = by_place[problem.id, place_of(location)]
-            if location.operation not in {shown.operation for shown in listed.problem.locations}:
+            named = (listed.problem, *listed.also.values())
+            if location.operation not in {shown.operation for one in named for shown in one.locations}:
                 listed.also.setdefault(location.operation, problem)
     return unique
+
+
+def _client_key(problem: ProblemPart) -> tuple[str, ...]:
+    """Identify one failure of one call inside a client, which every step that uses the client would show."""
+    calls = [row for row in problem.example.timeline if row.kind == "call"]
+    if len(calls) != 1 or len(problem.locations) != 1 or not calls[0].site:
+        return ()
+    return (problem.id, calls[0].site, problem.example.says.replace(calls[0].operation, ""))
 
 
 def _also_lines(also: dict[str, ProblemPart], *, verbose: bool) -> Iterator[str]:

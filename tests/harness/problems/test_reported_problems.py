@@ -194,6 +194,7 @@ def test_a_report_without_problems_shows_each_violated_check_as_one():
 def test_each_problem_is_explained_with_a_title_and_a_fix(mistake):
     title, fix = explanation_page(mistake).split("## The fix")
     assert "is violated" not in title or mistake is Mistake.BROKEN_INVARIANT
+    fix = fix.partition("## An example")[0]
     assert len(fix.split()) > 5
     assert not re.search(r"\{\w*\}", fix)
 

@@ -31,8 +31,7 @@ def test_a_long_timeline_is_shortened_but_keeps_clock_jumps_and_the_end() -> Non
         (0, 1),
         (0, 2),
         (18, "jump"),
-        (18, 39),
-        (0, 40),
+        (19, 40),
         (0, "end"),
     ]
 

@@ -252,7 +252,7 @@ def test_a_pass_shows_its_level_the_next_one_and_its_warnings(report: Report) ->
     text = text_of(scenario.model_copy(update=update))
     assert "passed level basic 1 warning" in text
     assert "--level standard" in text
-    assert f"warning {EVIL} again" in text
+    assert f"warning {EVIL} [unknown-outcome] again" in text
 
 
 def test_plans_that_extend_a_failing_plan_are_not_shown_as_a_gap() -> None:
@@ -276,7 +276,7 @@ def test_a_finding_states_the_rule_of_a_built_in_check_only() -> None:
     for check, rules in (("applied-once", 1), ("own-check", 0)):
         findings = (scenario.findings[0].model_copy(update={"check": check}),)
         page = as_html(Report(scenarios=(scenario.model_copy(update={"findings": findings}),)))
-        assert page.count("<dt>rule</dt>") == rules
+        assert len(re.findall(r'<dt>checks</dt><dd><code title="[^"]', page)) == rules
 
 
 def test_an_early_retry_is_shown_without_the_wanted_effects_as_leftovers(explored: Any) -> None:

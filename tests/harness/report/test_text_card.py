@@ -45,7 +45,9 @@ def test_checks_that_one_run_violates_share_a_card(report: Report) -> None:
     shared = next(group for group in groups if group.also)
     assert {f.plan for f in (shared.lead, *shared.also)} == {shared.lead.plan}
     assert (shared.lead.check, shared.also[0].check) == ("compensated-is-clean", "no-mail")
-    assert any(line.startswith("   also: no-mail") for line in card(shared.lead, shared.also))
+    lines = card(shared.lead, shared.also, problems=report.scenarios[0].problems, width=200)
+    assert lines[0].split()[0] in {problem.id for problem in report.scenarios[0].problems}
+    assert any(line.startswith("   also ") and line.endswith("[no-mail]") for line in lines)
     assert sum(1 + len(group.also) for group in groups) == len(report.scenarios[0].findings)
 
 
@@ -67,7 +69,7 @@ def test_what_lands_late_and_how_it_ended_is_shown(finding: FindingPart) -> None
 
 def test_a_finding_without_calls_has_a_card(finding: FindingPart) -> None:
     empty = finding.model_copy(update={"timeline": (), "faults": (), "because": ""})
-    assert len(card(empty, width=120)) == 3
+    assert len(card(empty, width=120)) == 4
 
 
 def test_a_check_of_the_user_is_not_explained(report: Report) -> None:

@@ -120,14 +120,14 @@ def test_the_place_is_that_of_the_user_not_of_the_library_it_waits_in(watchdog: 
     here = line(-2)
     stop = guarded(ship, watchdog)
     assert watchdog.hung_at == here
-    assert stop.why.endswith(here)
+    assert here in stop.why.split()
 
 
 def test_a_run_in_another_thread_is_stopped_there(watchdog: Watchdog) -> None:
     told: queue.Queue[SagaStopped] = queue.Queue()
     thread = threading.Thread(target=lambda: told.put(guarded(spin, watchdog)))
     thread.start()
-    assert "hung for" in told.get(timeout=10).why
+    assert "hung at" in told.get(timeout=10).why
     thread.join()
 
 
@@ -147,14 +147,14 @@ def test_a_campaign_in_another_thread_is_guarded_by_a_thread() -> None:
 
     thread = threading.Thread(target=campaign)
     thread.start()
-    assert "hung for" in told.get(timeout=10).why
+    assert "hung at" in told.get(timeout=10).why
     thread.join()
 
 
 @pytest.mark.usefixtures("others_alarm")
 def test_a_busy_loop_is_still_stopped_beside_a_foreign_alarm() -> None:
     with Watchdog(LIMIT_S) as watchdog:
-        assert "hung for" in guarded(spin, watchdog).why
+        assert "hung at" in guarded(spin, watchdog).why
     assert 0 < signal.getitimer(signal.ITIMER_REAL)[0] <= LONG_S
 
 
@@ -250,8 +250,20 @@ def after_a_hang(watchdog: Watchdog, monkeypatch: pytest.MonkeyPatch) -> Watchdo
     return watchdog
 
 
+def limit_that_stops(run, watchdog):
+    limits, limit_at = [], watchdog._limit_at
+
+    def recording(frame, now):
+        limits.append(limit_at(frame, now))
+        return limits[-1]
+
+    watchdog._limit_at = recording
+    guarded(run, watchdog)
+    return min(limits)
+
+
 def test_a_run_is_stopped_sooner_at_a_line_where_another_has_hung(after_a_hang: Watchdog) -> None:
-    assert "hung for 0.05 s" in guarded(block, after_a_hang).why
+    assert limit_that_stops(block, after_a_hang) == 0.05
 
 
 def test_a_slow_run_at_another_line_ends_and_gives_later_runs_more_time(after_a_hang: Watchdog) -> None:
@@ -259,7 +271,7 @@ def test_a_slow_run_at_another_line_ends_and_gives_later_runs_more_time(after_a_
     take(0.2)
     after_a_hang.end()
     assert after_a_hang.hung_at == ""
-    assert float(guarded(block, after_a_hang).why.split()[2]) >= 0.4
+    assert limit_that_stops(block, after_a_hang) >= 0.4
 
 
 def test_a_late_stop_does_not_hit_whoever_called_the_run(watchdog: Watchdog) -> None:
@@ -310,7 +322,7 @@ def test_virtual_time_does_not_confuse_it() -> None:
         virtual.begin(Clock(), lambda _: None)
         stop = guarded(spin, watchdog)
         virtual.pause()
-    assert "hung for" in stop.why
+    assert "hung at" in stop.why
 
 
 # In a loop ----------------------------------------------------------------------------------------------
@@ -335,7 +347,7 @@ def test_a_loop_that_never_rests_is_stopped(watchdog: Watchdog) -> None:
         while True:  # noqa: ASYNC110  # waits for nothing
             await asyncio.sleep(0)
 
-    assert "hung for" in guarded(lambda: run_async(main, Clock(), lambda _: None), watchdog).why
+    assert "hung at" in guarded(lambda: run_async(main, Clock(), lambda _: None), watchdog).why
 
 
 def test_a_task_that_swallows_every_stop_and_every_cancellation_is_ended(watchdog: Watchdog) -> None:
@@ -361,7 +373,7 @@ def test_a_callback_that_hangs_is_stopped(watchdog: Watchdog) -> None:
         asyncio.get_running_loop().call_soon(spin)
         await asyncio.Event().wait()
 
-    assert "hung for" in guarded(lambda: run_async(main, Clock(), lambda _: None), watchdog).why
+    assert "hung at" in guarded(lambda: run_async(main, Clock(), lambda _: None), watchdog).why
 
 
 # Real waits ---------------------------------------------------------------------------------------------
