@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import sys
 import tempfile
 import warnings
@@ -29,7 +28,7 @@ from sagaproof._model.plan import Plan
 from sagaproof._plugin.scan import is_ordinary, watched_call
 from sagaproof._plugin.session import COMPLETED, session_of
 from sagaproof._printable import printable
-from sagaproof._report.formatting import plural
+from sagaproof._report.formatting import plural, relative_path
 from sagaproof._sandbox import real_time
 from sagaproof.errors import InternalError
 
@@ -228,7 +227,7 @@ class Audit:
 
     def _text_of(self, site: Site) -> str:
         folder = self._config.invocation_params.dir
-        places = (f"{os.path.relpath(file, folder)}:{line}" for file, line in reversed(site.places))
+        places = (f"{relative_path(file, folder)}:{line}" for file, line in reversed(site.places))
         return f"{site.description} at {' < '.join(places) or 'no line of the project'}"
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:

@@ -38,6 +38,7 @@ class Traits:
         lost_record: When it judges a call whose record was lost in a crash: `always`, because a key would
             have helped, `never`, or if a later process `resumed` the call.
         is_risk: Whether it also fails a run in which, by luck, no harm was done.
+        illustrates: The problem for which `sagaproof explain` shows the example on the page of this check.
     """
 
     level: Literal["basic", "strict"]
@@ -50,6 +51,7 @@ class Traits:
     best_effort: Literal["absent", "step", "exempt"] = "absent"
     lost_record: Literal["always", "resumed", "never"] = "resumed"
     is_risk: bool = False
+    illustrates: Mistake | None = None
 
 
 class Builtin:

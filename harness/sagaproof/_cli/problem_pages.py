@@ -6,6 +6,7 @@ import textwrap
 from importlib.resources import files
 from typing import Final
 
+from sagaproof._checks.catalogue import TRAITS
 from sagaproof._checks.fate.policy import Kind
 from sagaproof._checks.mistakes import Mistake, severity_text, title_of
 from sagaproof._checks.rules.catalogue import RULES
@@ -15,45 +16,7 @@ from sagaproof._report.check_docs import explanations
 
 _WIDTH: Final = 110
 
-EXAMPLES: Final = {
-    Mistake.AGENT_MISINFORMED: "truthful-to-agent",
-    Mistake.BLIND_RETRY: "errors-classified",
-    Mistake.COMPENSATION_AFTER_PIVOT: "no-unwind-past-pivot",
-    Mistake.CUT_CALL_EXECUTED: "whole-calls-only",
-    Mistake.DAMAGED_JOURNAL: "corrupt-journal-is-loud",
-    Mistake.DOUBLE_COMPENSATION: "undone-once",
-    Mistake.DUPLICATE_WRITE: "applied-once",
-    Mistake.FAILED_ASSERTION: "user-assertion",
-    Mistake.FALSE_OUTCOME: "truthful-claim",
-    Mistake.FORGOTTEN_AFTER_CRASH: "nothing-forgotten",
-    Mistake.INCOMPLETE_COMPENSATION: "books-balance",
-    Mistake.INEFFECTIVE_COMPENSATION: "undo-can-work",
-    Mistake.LATE_EFFECT: "undo-commutes",
-    Mistake.LOST_ESCALATION: "desk-failure-survives",
-    Mistake.LOST_EVENT: "events-handled",
-    Mistake.MISSING_COMPENSATION: "no-silent-residue",
-    Mistake.MISSING_ESCALATION: "forward-after-pivot",
-    Mistake.NEEDLESS_COMPENSATION: "empty-undo-succeeds",
-    Mistake.NO_END: "terminates",
-    Mistake.ORIGINAL_ERROR_LOST: "original-error-kept",
-    Mistake.OVERWRITTEN_UPDATE: "no-clobber",
-    Mistake.PIVOT_BEFORE_COMMIT: "commit-before-pivot",
-    Mistake.RACE: "same-as-serial",
-    Mistake.REPEATED_RECOVERY: "recovery-idempotent",
-    Mistake.RESUMED_AFTER_ROLLBACK: "no-forward-in-unwind",
-    Mistake.RETRY_COUNT: "retry-budgets",
-    Mistake.ROLLBACK_STOPS: "no-undo-skipped",
-    Mistake.ROWS_LEFT: "rows-match-outcome",
-    Mistake.SILENT_COMPENSATION_FAILURE: "no-silent-undo-failure",
-    Mistake.STALE_PROCESS: "one-runner",
-    Mistake.TWO_PIVOTS: "one-irreversible-per-step",
-    Mistake.UNCHECKED_RESPONSE: "completed-is-complete",
-    Mistake.UNHANDLED_CANCELLATION: "cancellation-safe",
-    Mistake.UNKNOWN_OUTCOME: "compensated-is-clean",
-    Mistake.WEAK_COMPENSATION_RETRY: "undo-tries-as-hard",
-    Mistake.WRONG_ORDER: "reverse-order",
-    Mistake.WRONG_TARGET: "own-effects-only",
-}
+EXAMPLES: Final = {traits.illustrates: slug for slug, traits in TRAITS.items() if traits.illustrates}
 """The check whose page has a test with this problem, and the same test without it."""
 
 

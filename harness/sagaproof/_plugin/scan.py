@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shlex
 from collections import Counter
 from collections.abc import Callable, Generator, Iterator, Sequence
@@ -19,6 +18,7 @@ from sagaproof._intercept.databases.discovery import watching_commits
 from sagaproof._intercept.interceptors import is_active
 from sagaproof._intercept.mocks.patches import watching_patches
 from sagaproof._printable import printable
+from sagaproof._report.formatting import relative_path
 from sagaproof.errors import InternalError
 
 _RESULT: Final = pytest.StashKey[dict[str, Any]]()
@@ -160,5 +160,5 @@ class Scan:
 def relative_nodeid(config: pytest.Config, nodeid: str) -> str:
     """Return a node id that is valid in the directory where pytest was started."""
     file, separator, rest = nodeid.partition("::")
-    path = Path(os.path.relpath(config.rootpath / file, config.invocation_params.dir))
+    path = Path(relative_path(config.rootpath / file, config.invocation_params.dir))
     return f"{path.as_posix()}{separator}{rest}"

@@ -3,12 +3,23 @@
 from __future__ import annotations
 
 import json
+import ntpath
+import os
 from enum import IntEnum
 from typing import Any
 
 import pytest
 
-from sagaproof._report.formatting import PathShortener, one_line, printable, shorten, show, to_json_value
+from sagaproof._report.formatting import (
+    PathShortener,
+    one_line,
+    printable,
+    relative_path,
+    shorten,
+    show,
+    to_json_value,
+)
+from sagaproof._report.html.problem import short_places
 
 
 class Sulky:
@@ -107,3 +118,13 @@ def test_stable_leaves_what_is_no_path_to_code_alone() -> None:
     text = "GET https://crm.test/tickets/9104 answered 503/all"
     assert PathShortener(stable=True).short(text) == text
     assert PathShortener(stable=True).short(f"{text} at /tmp/a b/c.py:7") == f"{text} at c.py:7"
+
+
+def test_a_windows_path_on_another_drive_stays_whole(monkeypatch):
+    monkeypatch.setattr(os.path, "relpath", ntpath.relpath)
+    assert relative_path(r"C:\shop\app.py", r"C:\shop") == "app.py"
+    assert relative_path(r"D:\shop\app.py", r"C:\shop") == r"D:\shop\app.py"
+
+
+def test_windows_paths_are_shortened_in_the_html_report():
+    assert short_places([r"C:\shop\app.py:3"]) == {r"C:\shop\app.py:3": "app.py:3"}

@@ -88,7 +88,9 @@ def test_a_worker_without_work_does_not_count_but_one_at_work_does(
     with ThreadPoolExecutor(1) as pool:
         pool.submit(int).result()
         assert threads.end() == ()
-        pool.submit(heartbeat, let_go)
+        has_begun = threading.Event()
+        pool.submit(lambda: (has_begun.set(), heartbeat(let_go)))
+        assert has_begun.wait(30)
         (straggler,) = threads.end()
         let_go.set()
     assert straggler.site.startswith(f"{__file__}:")

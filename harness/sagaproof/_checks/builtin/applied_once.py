@@ -58,6 +58,7 @@ class AppliedOnce(Builtin):
         rank=16,
         best_effort="step",
         lost_record="always",
+        illustrates=Mistake.DUPLICATE_WRITE,
     )
 
     def applies(self, facts: Facts) -> bool:

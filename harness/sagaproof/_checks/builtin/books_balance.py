@@ -22,7 +22,15 @@ class BooksBalance(Builtin):
     """
 
     slug = "books-balance"
-    traits = Traits("basic", Mistake.BROKEN_INVARIANT, "symptom", scope="run", needs_journal=False, rank=32)
+    traits = Traits(
+        "basic",
+        Mistake.BROKEN_INVARIANT,
+        "symptom",
+        scope="run",
+        needs_journal=False,
+        rank=32,
+        illustrates=Mistake.INCOMPLETE_COMPENSATION,
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if the saga moves amounts."""

@@ -31,7 +31,13 @@ class CancellationSafe(Builtin):
 
     slug = "cancellation-safe"
     traits = Traits(
-        "strict", Mistake.UNHANDLED_CANCELLATION, "disruption", scope="saga", needs_journal=True, rank=10
+        "strict",
+        Mistake.UNHANDLED_CANCELLATION,
+        "disruption",
+        scope="saga",
+        needs_journal=True,
+        rank=10,
+        illustrates=Mistake.UNHANDLED_CANCELLATION,
     )
 
     def applies(self, facts: Facts) -> bool:

@@ -26,6 +26,7 @@ class CommitBeforePivot(Builtin):
         needs_journal=False,
         rank=5,
         best_effort="step",
+        illustrates=Mistake.PIVOT_BEFORE_COMMIT,
     )
 
     def applies(self, _facts: Facts) -> bool:

@@ -18,7 +18,15 @@ class CompensatedIsClean(Builtin):
     """
 
     slug = "compensated-is-clean"
-    traits = Traits("basic", Mistake.FALSE_OUTCOME, "leftover", scope="saga", needs_journal=False, rank=25)
+    traits = Traits(
+        "basic",
+        Mistake.FALSE_OUTCOME,
+        "leftover",
+        scope="saga",
+        needs_journal=False,
+        rank=25,
+        illustrates=Mistake.UNKNOWN_OUTCOME,
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if any run reports 'compensated'."""

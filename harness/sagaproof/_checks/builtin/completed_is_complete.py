@@ -24,7 +24,15 @@ class CompletedIsComplete(Builtin):
     """
 
     slug = "completed-is-complete"
-    traits = Traits("basic", Mistake.FALSE_OUTCOME, "symptom", scope="saga", needs_journal=False, rank=26)
+    traits = Traits(
+        "basic",
+        Mistake.FALSE_OUTCOME,
+        "symptom",
+        scope="saga",
+        needs_journal=False,
+        rank=26,
+        illustrates=Mistake.UNCHECKED_RESPONSE,
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if any run reports 'completed'."""

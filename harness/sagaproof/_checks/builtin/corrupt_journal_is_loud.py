@@ -32,7 +32,14 @@ class CorruptJournalIsLoud(Builtin):
     """
 
     slug = "corrupt-journal-is-loud"
-    traits = Traits("strict", Mistake.DAMAGED_JOURNAL, "disruption", scope="saga", needs_journal=False)
+    traits = Traits(
+        "strict",
+        Mistake.DAMAGED_JOURNAL,
+        "disruption",
+        scope="saga",
+        needs_journal=False,
+        illustrates=Mistake.DAMAGED_JOURNAL,
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if the saga has a durable store whose records can be damaged by faults."""

@@ -20,7 +20,14 @@ class DeskFailureSurvives(Builtin):
     """
 
     slug = "desk-failure-survives"
-    traits = Traits("strict", Mistake.LOST_ESCALATION, "conduct", scope="saga", needs_journal=True)
+    traits = Traits(
+        "strict",
+        Mistake.LOST_ESCALATION,
+        "conduct",
+        scope="saga",
+        needs_journal=True,
+        illustrates=Mistake.LOST_ESCALATION,
+    )
     faults_needed = 3
 
     def applies(self, facts: Facts) -> bool:

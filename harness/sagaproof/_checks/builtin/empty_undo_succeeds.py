@@ -30,7 +30,13 @@ class EmptyUndoSucceeds(Builtin):
 
     slug = "empty-undo-succeeds"
     traits = Traits(
-        "strict", Mistake.NEEDLESS_COMPENSATION, "conduct", scope="saga", needs_journal=True, rank=20
+        "strict",
+        Mistake.NEEDLESS_COMPENSATION,
+        "conduct",
+        scope="saga",
+        needs_journal=True,
+        rank=20,
+        illustrates=Mistake.NEEDLESS_COMPENSATION,
     )
 
     def applies(self, _facts: Facts) -> bool:

@@ -57,6 +57,7 @@ class ErrorsClassified(Builtin):
         needs_journal=False,
         rank=22,
         best_effort="exempt",
+        illustrates=Mistake.BLIND_RETRY,
     )
 
     def applies(self, facts: Facts) -> bool:

@@ -29,7 +29,14 @@ class EventsHandled(Builtin):
     """
 
     slug = "events-handled"
-    traits = Traits("basic", Mistake.LOST_EVENT, "symptom", scope="run", needs_journal=True)
+    traits = Traits(
+        "basic",
+        Mistake.LOST_EVENT,
+        "symptom",
+        scope="run",
+        needs_journal=True,
+        illustrates=Mistake.LOST_EVENT,
+    )
 
     def applies(self, _facts: Facts) -> bool:
         """Applies only if an event is delivered."""

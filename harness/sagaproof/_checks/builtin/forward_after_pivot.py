@@ -42,6 +42,7 @@ class ForwardAfterPivot(Builtin):
         scope="saga",
         needs_journal=True,
         best_effort="exempt",
+        illustrates=Mistake.MISSING_ESCALATION,
     )
 
     def applies(self, facts: Facts) -> bool:

@@ -28,7 +28,15 @@ class NoClobber(Builtin):
     """
 
     slug = "no-clobber"
-    traits = Traits("strict", Mistake.OVERWRITTEN_UPDATE, "cause", scope="saga", needs_journal=False, rank=8)
+    traits = Traits(
+        "strict",
+        Mistake.OVERWRITTEN_UPDATE,
+        "cause",
+        scope="saga",
+        needs_journal=False,
+        rank=8,
+        illustrates=Mistake.OVERWRITTEN_UPDATE,
+    )
 
     def applies(self, _facts: Facts) -> bool:
         """Applies only to runs in which another writer changes a row that the saga wrote."""

@@ -28,7 +28,13 @@ class NoForwardInUnwind(Builtin):
 
     slug = "no-forward-in-unwind"
     traits = Traits(
-        "basic", Mistake.RESUMED_AFTER_ROLLBACK, "symptom", scope="saga", needs_journal=False, rank=7
+        "basic",
+        Mistake.RESUMED_AFTER_ROLLBACK,
+        "symptom",
+        scope="saga",
+        needs_journal=False,
+        rank=7,
+        illustrates=Mistake.RESUMED_AFTER_ROLLBACK,
     )
 
     def applies(self, _facts: Facts) -> bool:

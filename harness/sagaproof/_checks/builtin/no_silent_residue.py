@@ -27,7 +27,15 @@ class NoSilentResidue(Builtin):
     """
 
     slug = "no-silent-residue"
-    traits = Traits("basic", Mistake.FALSE_OUTCOME, "leftover", scope="saga", needs_journal=True, rank=30)
+    traits = Traits(
+        "basic",
+        Mistake.FALSE_OUTCOME,
+        "leftover",
+        scope="saga",
+        needs_journal=True,
+        rank=30,
+        illustrates=Mistake.MISSING_COMPENSATION,
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if any run fails, and the saga has effects that need compensation."""

@@ -21,7 +21,13 @@ class NoSilentUndoFailure(Builtin):
 
     slug = "no-silent-undo-failure"
     traits = Traits(
-        "basic", Mistake.SILENT_COMPENSATION_FAILURE, "leftover", scope="saga", needs_journal=True, rank=11
+        "basic",
+        Mistake.SILENT_COMPENSATION_FAILURE,
+        "leftover",
+        scope="saga",
+        needs_journal=True,
+        rank=11,
+        illustrates=Mistake.SILENT_COMPENSATION_FAILURE,
     )
     faults_needed = 2
 

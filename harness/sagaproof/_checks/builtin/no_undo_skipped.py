@@ -28,7 +28,13 @@ class NoUndoSkipped(Builtin):
 
     slug = "no-undo-skipped"
     traits = Traits(
-        "basic", Mistake.MISSING_COMPENSATION, "leftover", scope="saga", needs_journal=True, rank=18
+        "basic",
+        Mistake.MISSING_COMPENSATION,
+        "leftover",
+        scope="saga",
+        needs_journal=True,
+        rank=18,
+        illustrates=Mistake.ROLLBACK_STOPS,
     )
 
     def applies(self, facts: Facts) -> bool:

@@ -24,7 +24,13 @@ class NoUnwindPastPivot(Builtin):
 
     slug = "no-unwind-past-pivot"
     traits = Traits(
-        "basic", Mistake.COMPENSATION_AFTER_PIVOT, "symptom", scope="saga", needs_journal=False, rank=6
+        "basic",
+        Mistake.COMPENSATION_AFTER_PIVOT,
+        "symptom",
+        scope="saga",
+        needs_journal=False,
+        rank=6,
+        illustrates=Mistake.COMPENSATION_AFTER_PIVOT,
     )
 
     def applies(self, facts: Facts) -> bool:

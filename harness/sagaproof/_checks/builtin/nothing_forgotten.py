@@ -31,7 +31,14 @@ class NothingForgotten(Builtin):
     """
 
     slug = "nothing-forgotten"
-    traits = Traits("basic", Mistake.FORGOTTEN_AFTER_CRASH, "leftover", scope="saga", needs_journal=True)
+    traits = Traits(
+        "basic",
+        Mistake.FORGOTTEN_AFTER_CRASH,
+        "leftover",
+        scope="saga",
+        needs_journal=True,
+        illustrates=Mistake.FORGOTTEN_AFTER_CRASH,
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if the saga can be restarted, and has effects that need compensation."""

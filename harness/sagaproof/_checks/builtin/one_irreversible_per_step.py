@@ -28,7 +28,14 @@ class OneIrreversiblePerStep(Builtin):
     """
 
     slug = "one-irreversible-per-step"
-    traits = Traits("strict", Mistake.TWO_PIVOTS, "conduct", scope="saga", needs_journal=False)
+    traits = Traits(
+        "strict",
+        Mistake.TWO_PIVOTS,
+        "conduct",
+        scope="saga",
+        needs_journal=False,
+        illustrates=Mistake.TWO_PIVOTS,
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if an agent drives the saga call by call, and one call is irreversible."""

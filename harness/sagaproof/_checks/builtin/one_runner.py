@@ -25,7 +25,14 @@ class OneRunner(Builtin):
     """
 
     slug = "one-runner"
-    traits = Traits("strict", Mistake.STALE_PROCESS, "disruption", scope="saga", needs_journal=False)
+    traits = Traits(
+        "strict",
+        Mistake.STALE_PROCESS,
+        "disruption",
+        scope="saga",
+        needs_journal=False,
+        illustrates=Mistake.STALE_PROCESS,
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if any run pauses its process, and the saga writes."""

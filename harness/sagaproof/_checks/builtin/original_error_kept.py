@@ -23,7 +23,13 @@ class OriginalErrorKept(Builtin):
 
     slug = "original-error-kept"
     traits = Traits(
-        "strict", Mistake.ORIGINAL_ERROR_LOST, "conduct", scope="saga", needs_journal=True, rank=21
+        "strict",
+        Mistake.ORIGINAL_ERROR_LOST,
+        "conduct",
+        scope="saga",
+        needs_journal=True,
+        rank=21,
+        illustrates=Mistake.ORIGINAL_ERROR_LOST,
     )
 
     def applies(self, _facts: Facts) -> bool:

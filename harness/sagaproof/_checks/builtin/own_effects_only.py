@@ -24,7 +24,15 @@ class OwnEffectsOnly(Builtin):
     """
 
     slug = "own-effects-only"
-    traits = Traits("basic", Mistake.WRONG_TARGET, "cause", scope="saga", needs_journal=False, rank=9)
+    traits = Traits(
+        "basic",
+        Mistake.WRONG_TARGET,
+        "cause",
+        scope="saga",
+        needs_journal=False,
+        rank=9,
+        illustrates=Mistake.WRONG_TARGET,
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if any run compensates."""

@@ -24,7 +24,14 @@ class RecoveryIdempotent(Builtin):
     """
 
     slug = "recovery-idempotent"
-    traits = Traits("basic", Mistake.REPEATED_RECOVERY, "cause", scope="saga", needs_journal=False)
+    traits = Traits(
+        "basic",
+        Mistake.REPEATED_RECOVERY,
+        "cause",
+        scope="saga",
+        needs_journal=False,
+        illustrates=Mistake.REPEATED_RECOVERY,
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if the saga is recovered after a crash, and has effects that need compensation."""

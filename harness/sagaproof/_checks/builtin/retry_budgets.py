@@ -108,6 +108,7 @@ class RetryBudgets(Builtin):
         needs_journal=True,
         rank=23,
         best_effort="exempt",
+        illustrates=Mistake.RETRY_COUNT,
     )
 
     def __init__(self, attempts: Mapping[str, int] | None = None) -> None:

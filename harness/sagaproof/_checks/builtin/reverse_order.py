@@ -31,7 +31,15 @@ class ReverseOrder(Builtin):
     """
 
     slug = "reverse-order"
-    traits = Traits("basic", Mistake.WRONG_ORDER, "conduct", scope="saga", needs_journal=False, rank=19)
+    traits = Traits(
+        "basic",
+        Mistake.WRONG_ORDER,
+        "conduct",
+        scope="saga",
+        needs_journal=False,
+        rank=19,
+        illustrates=Mistake.WRONG_ORDER,
+    )
 
     def __init__(self, independent: Iterable[tuple[str, str]] = ()) -> None:
         self._independent = tuple(independent)

@@ -21,7 +21,15 @@ class RowsMatchOutcome(Builtin):
     """
 
     slug = "rows-match-outcome"
-    traits = Traits("basic", Mistake.ROWS_LEFT, "symptom", scope="saga", needs_journal=False, rank=31)
+    traits = Traits(
+        "basic",
+        Mistake.ROWS_LEFT,
+        "symptom",
+        scope="saga",
+        needs_journal=False,
+        rank=31,
+        illustrates=Mistake.ROWS_LEFT,
+    )
 
     def applies(self, _facts: Facts) -> bool:
         """Applies only if the test declares a database."""

@@ -26,7 +26,15 @@ class SameAsSerial(Builtin):
     """
 
     slug = "same-as-serial"
-    traits = Traits("basic", Mistake.DUPLICATE_WRITE, "symptom", scope="run", needs_journal=False, rank=4)
+    traits = Traits(
+        "basic",
+        Mistake.DUPLICATE_WRITE,
+        "symptom",
+        scope="run",
+        needs_journal=False,
+        rank=4,
+        illustrates=Mistake.RACE,
+    )
 
     def applies(self, _facts: Facts) -> bool:
         """Applies only if the test calls `world.together`."""

@@ -12,7 +12,15 @@ class Terminates(Builtin):
     """The saga reports an outcome or raises within the limits of a run."""
 
     slug = "terminates"
-    traits = Traits("basic", Mistake.NO_END, "disruption", scope="run", needs_journal=True, rank=3)
+    traits = Traits(
+        "basic",
+        Mistake.NO_END,
+        "disruption",
+        scope="run",
+        needs_journal=True,
+        rank=3,
+        illustrates=Mistake.NO_END,
+    )
 
     def applies(self, _facts: Facts) -> bool:
         """Applies to every saga."""

@@ -24,7 +24,15 @@ class TruthfulClaim(Builtin):
     """
 
     slug = "truthful-claim"
-    traits = Traits("basic", Mistake.FALSE_OUTCOME, "leftover", scope="saga", needs_journal=False, rank=28)
+    traits = Traits(
+        "basic",
+        Mistake.FALSE_OUTCOME,
+        "leftover",
+        scope="saga",
+        needs_journal=False,
+        rank=28,
+        illustrates=Mistake.FALSE_OUTCOME,
+    )
 
     def applies(self, facts: Facts) -> bool:
         """Applies if any run reports an outcome instead of raising."""

@@ -85,7 +85,13 @@ class TruthfulToAgent(Builtin):
 
     slug = "truthful-to-agent"
     traits = Traits(
-        "basic", Mistake.AGENT_MISINFORMED, "symptom", scope="saga", needs_journal=False, best_effort="exempt"
+        "basic",
+        Mistake.AGENT_MISINFORMED,
+        "symptom",
+        scope="saga",
+        needs_journal=False,
+        best_effort="exempt",
+        illustrates=Mistake.AGENT_MISINFORMED,
     )
 
     def applies(self, facts: Facts) -> bool:

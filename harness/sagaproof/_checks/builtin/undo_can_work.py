@@ -22,7 +22,13 @@ class UndoCanWork(Builtin):
 
     slug = "undo-can-work"
     traits = Traits(
-        "basic", Mistake.INEFFECTIVE_COMPENSATION, "cause", scope="saga", needs_journal=True, rank=10
+        "basic",
+        Mistake.INEFFECTIVE_COMPENSATION,
+        "cause",
+        scope="saga",
+        needs_journal=True,
+        rank=10,
+        illustrates=Mistake.INEFFECTIVE_COMPENSATION,
     )
 
     def applies(self, _facts: Facts) -> bool:

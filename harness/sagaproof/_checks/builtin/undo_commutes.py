@@ -31,7 +31,15 @@ class UndoCommutes(Builtin):
     """
 
     slug = "undo-commutes"
-    traits = Traits("strict", Mistake.LATE_EFFECT, "conduct", scope="saga", needs_journal=False, rank=13)
+    traits = Traits(
+        "strict",
+        Mistake.LATE_EFFECT,
+        "conduct",
+        scope="saga",
+        needs_journal=False,
+        rank=13,
+        illustrates=Mistake.LATE_EFFECT,
+    )
 
     def applies(self, _facts: Facts) -> bool:
         """Applies only to runs that compensate a call with an unknown outcome."""

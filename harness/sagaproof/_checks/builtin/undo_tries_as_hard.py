@@ -23,7 +23,13 @@ class UndoTriesAsHard(Builtin):
 
     slug = "undo-tries-as-hard"
     traits = Traits(
-        "strict", Mistake.WEAK_COMPENSATION_RETRY, "conduct", scope="saga", needs_journal=False, rank=24
+        "strict",
+        Mistake.WEAK_COMPENSATION_RETRY,
+        "conduct",
+        scope="saga",
+        needs_journal=False,
+        rank=24,
+        illustrates=Mistake.WEAK_COMPENSATION_RETRY,
     )
     faults_needed = 2
 

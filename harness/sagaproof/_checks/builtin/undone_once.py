@@ -28,6 +28,7 @@ class UndoneOnce(Builtin):
         rank=15,
         best_effort="step",
         lost_record="always",
+        illustrates=Mistake.DOUBLE_COMPENSATION,
     )
 
     def applies(self, facts: Facts) -> bool:

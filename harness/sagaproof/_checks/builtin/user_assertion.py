@@ -13,7 +13,15 @@ class UserAssertion(Builtin):
     """An assertion in the test body failed. Passing ones are not observed, so this check never passes."""
 
     slug = "user-assertion"
-    traits = Traits("basic", Mistake.FAILED_ASSERTION, "symptom", scope="run", needs_journal=False, rank=1)
+    traits = Traits(
+        "basic",
+        Mistake.FAILED_ASSERTION,
+        "symptom",
+        scope="run",
+        needs_journal=False,
+        rank=1,
+        illustrates=Mistake.FAILED_ASSERTION,
+    )
 
     def applies(self, _facts: Facts) -> bool:
         """Applies only to runs in which an assertion fails."""

@@ -18,7 +18,14 @@ class WholeCallsOnly(Builtin):
     """
 
     slug = "whole-calls-only"
-    traits = Traits("basic", Mistake.CUT_CALL_EXECUTED, "disruption", scope="single", needs_journal=False)
+    traits = Traits(
+        "basic",
+        Mistake.CUT_CALL_EXECUTED,
+        "disruption",
+        scope="single",
+        needs_journal=False,
+        illustrates=Mistake.CUT_CALL_EXECUTED,
+    )
 
     def applies(self, _facts: Facts) -> bool:
         """Applies only to runs in which a response of the model is cut off."""

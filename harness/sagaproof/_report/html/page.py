@@ -27,6 +27,7 @@ from sagaproof._report.text.messages import notice_messages
 from sagaproof._report.text.undo_coverage import code_lines, ranges
 from sagaproof._report.timeline.faults import meaning_of
 from sagaproof._report.tool_table import TOOL_HEADINGS, tool_cells
+from sagaproof._sandbox.call_sites import with_slashes
 
 if TYPE_CHECKING:
     from jinja2 import Environment
@@ -154,7 +155,7 @@ def _shares(*counts: int) -> list[str]:
 
 
 def _file_names(site: str) -> str:
-    return " < ".join(part.rpartition("/")[2] for part in site.split(" < "))
+    return " < ".join(with_slashes(part).rpartition("/")[2] for part in site.split(" < "))
 
 
 class CheckView(NamedTuple):

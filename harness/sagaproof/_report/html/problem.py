@@ -11,6 +11,7 @@ from sagaproof._report.html.finding import CardView, Lanes, short_timeline
 from sagaproof._report.problems import findings_of, new_problems, problems_of
 from sagaproof._report.schema import FindingPart, ProblemPart, ScenarioPart
 from sagaproof._report.text.card import place_of
+from sagaproof._sandbox.call_sites import with_slashes
 
 
 class ProblemView(NamedTuple):
@@ -52,14 +53,14 @@ def problem_views(scenario: ScenarioPart, cards: Sequence[CardView], anchor: str
 
 def short_places(places: Iterable[str]) -> dict[str, str]:
     """Map each `path:line` to its file name and line, with as many directories as tell the files apart."""
-    paths = {place: place.rpartition(":")[0].split("/") for place in places}
+    paths = {place: with_slashes(place).rpartition(":")[0].split("/") for place in places}
     short = {}
     for place, path in paths.items():
         others = [other for other in paths.values() if other != path]
         length = 1
         while any(other[-length:] == path[-length:] for other in others):
             length += 1
-        short[place] = "/".join(place.split("/")[-length:])
+        short[place] = "/".join(with_slashes(place).split("/")[-length:])
     return short
 
 
