@@ -6,10 +6,11 @@ import asyncio
 import threading
 from collections import Counter
 from collections.abc import Collection, Hashable, Iterable, Sequence
+from itertools import takewhile
 from typing import NamedTuple
 
 from sagaproof._model.effect import Binding
-from sagaproof._model.event import Called, Event, GaveUp, Relayed
+from sagaproof._model.event import Called, Event, GaveUp, Relayed, ToolRequested, ToolReturned
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase
@@ -145,6 +146,12 @@ class LogicalCall:
         self.saga = 0
         self.may_restore = False
         self.path: frozenset[str] | None = None
+
+
+def _has_tool_just_failed(log: Sequence[Event]) -> bool:
+    """Return whether a tool of this turn has returned its failure, so that further calls are another's."""
+    turn = takewhile(lambda event: not isinstance(event, ToolRequested), reversed(log))
+    return any(isinstance(event, ToolReturned) and event.outcome != "ok" for event in turn)
 
 
 def _is_restore(update: LogicalCall) -> bool:
@@ -311,7 +318,7 @@ class LogicalCalls:
             if operation.restores and not self._targets_step(binding) and self._is_agent_rolling_back(world):
                 binding = self._open_no_op(self.all, operation, delivery, world) or binding
             # Restoring a value is an undo only if the agent did not request it.
-            is_wanted = binding and not binding.certain and self._is_requested(operation, delivery)
+            is_wanted = binding and not binding.certain and self._is_requested(operation, delivery, world.log)
             owner = self._saga if binding is None or binding.call is None else self.all[binding.call].saga
             if is_wanted or owner != self._saga or binding is None:
                 return None
@@ -331,7 +338,7 @@ class LogicalCalls:
                 return Binding(forward.index, None if effect is None else effect.id)
         return Binding(None, None)
 
-    def _is_requested(self, operation: Operation, delivery: Delivery) -> bool:
+    def _is_requested(self, operation: Operation, delivery: Delivery, log: Sequence[Event]) -> bool:
         """Return whether the current tool call names these values, or set them when it succeeded before."""
         own_calls = [call for call in self.all if call.requested & self.requested.current]
         has_failed = not all(call.succeeded for call in own_calls)
@@ -346,7 +353,12 @@ class LogicalCalls:
             return True
         # A tool may know its object without being told, and then it is given only the value.
         field = operation.field_to_restore or ""
-        is_first_try = not has_failed and not targets
+        # In a turn with several tools, the failure may be that of another tool.
+        running = self.requested.tool_on_stack()
+        is_of_running = any(
+            one.tool == running and one.mentions([delivery.args.get(field)]) for one in self.requested.current
+        )
+        is_first_try = not targets and (not has_failed or is_of_running or _has_tool_just_failed(log))
         if field in delivery.args and is_first_try and self.requested.mention([delivery.args[field]]):
             return True
         repeated = self.requested.current & self.requested.succeeded

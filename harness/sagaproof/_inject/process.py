@@ -91,7 +91,13 @@ class Process:
         if self.dead or is_left_behind:
             raise ProcessDied
 
-    def restart(self, threads: Collection[threading.Thread] = (), *, at_rest: bool = False) -> None:
+    def restart(
+        self,
+        threads: Collection[threading.Thread] = (),
+        *,
+        at_rest: bool = False,
+        on_disk: tuple[int, ...] = (),
+    ) -> None:
         """Start a new process. The old one's `threads` count as dead, and its sleeps after death as void."""
         clock = self._world.clock
         if self.dead:
@@ -102,7 +108,7 @@ class Process:
         self._started += 1
         self.restarts = self._started
         clock.elapsed += AT_REST_S if at_rest else RESTART_S
-        self._world.log.append(Restarted(clock.elapsed, self.restarts, at_rest))
+        self._world.log.append(Restarted(clock.elapsed, self.restarts, at_rest, on_disk))
 
     def pause(self, point: Point) -> None:
         """Pause the process. Calls come from another one until `resume`."""

@@ -20,6 +20,7 @@ from sagaproof._machine.live_run import LiveRun
 from sagaproof._machine.run_script import Kind, Place, Trial, Trials, classes_by_point, is_shared
 from sagaproof._machine.session import Promotion, Session, Violation
 from sagaproof._model.event import AtPoint
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.plan import EMPTY, Injection
@@ -124,6 +125,16 @@ class _Failures:
             yield history
             # A tool that fails may take another path to the compensations than a model that gives up.
             yield from self._fail_compensations(history, usual)
+        yield from self._let_others_write(steps, usual)
+
+    def _let_others_write(self, steps: list[Call], usual: History) -> Iterator[History]:
+        """Let another writer change the object of each step before its compensation, if the level does."""
+        trials = self._trials
+        points = {call.first.point for call in steps if call.index in usual.undos_of}
+        for place in trials.places(usual) if points and trials.settings.faults else ():
+            for injection in place.fitting if place.point in points else ():
+                if FAULTS[injection.fault].meanwhile is not None:
+                    yield trials.run(usual.script, EMPTY.plus(injection), usual)
 
     def _fail_compensations(self, history: History, usual: History) -> Iterator[History]:
         undos = [call for call in history.calls if call.phase is Phase.UNDO]

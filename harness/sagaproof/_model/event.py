@@ -217,12 +217,14 @@ class Died(NamedTuple):
 class Restarted(NamedTuple):
     """Process number `restart` began.
 
-    `at_rest` marks the extra recovery after the end of the saga, which has no faults.
+    `at_rest` marks the extra recovery after the end of the saga, which has no faults. If the saga has no
+    declared store, `on_disk` has the ids of the effects whose objects its files name.
     """
 
     at: float
     restart: int
     at_rest: bool
+    on_disk: tuple[int, ...] = ()
 
 
 class Paused(NamedTuple):

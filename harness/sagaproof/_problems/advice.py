@@ -50,7 +50,7 @@ _GENERAL: Final[dict[str, str]] = {
         wrote, leave it alone.""",
     _M.RESUMED_AFTER_ROLLBACK: """
         Record that the saga is rolling back before the first compensation. From then on, also after a
-        restart, refuse further steps and do not report success.""",
+        restart, refuse further steps and do not report success. Refuse them after the saga has ended too.""",
     _M.FORGOTTEN_AFTER_CRASH: """
         Store the intent and the idempotency key durably before calling {operations}. In recovery, treat
         each stored intent as possibly applied: finish it or compensate it.""",
@@ -139,7 +139,7 @@ _GENERAL: Final[dict[str, str]] = {
         Compensate the most recent step first. If the order of these steps does not matter, list them in
         independent= of @explore or of the machine.""",
     _M.LOST_ESCALATION: """
-        Retry {operations}, and store the escalation so that recovery can send it again.""",
+        Retry {operations} with one idempotency key.""",
     _M.INCOMPLETE_ESCALATION: """
         {report} If its compensation failed, only its id or key will do. An alert should also give the
         original error and the state of each step.""",
@@ -223,10 +223,18 @@ _WITHOUT_COMPENSATION: Final = {
 }
 
 _TYPICAL_STEP: Final = Operation("service", "step", EffectClass.COMPENSABLE)
-_IN_EXPLORE: Final = {"{delivery}": "delivery=", "{best_effort}": "best_effort=", "{options}": "@explore"}
+_IN_EXPLORE: Final = {
+    "{delivery}": "delivery=",
+    "{best_effort}": "best_effort=",
+    "{exclude}": "exclude=",
+    "{recover}": "recover=",
+    "{options}": "@explore",
+}
 _IN_A_MACHINE: Final = {
     "{delivery}": '"delivery": ',
     "{best_effort}": '"best_effort": ',
+    "{exclude}": '"exclude": ',
+    "{recover}": "the machine's `recover`",
     "{options}": "the options of the machine",
 }
 
@@ -423,8 +431,20 @@ def _ignored_failure(operation: Operation, _operations: Operations, conduct: Con
 def _missing_escalation(_operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
     if conduct.escalated and conduct.reported and not conduct.retried:
         yield "After an irreversible step, retry a temporary failure of {operations} before you escalate it."
+    elif conduct.escalated and not conduct.reported:
+        yield "The escalation does not name all that is left. Add the id or the key of each such effect."
     else:
         yield _GENERAL[_M.MISSING_ESCALATION]
+
+
+def _lost_escalation(_operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
+    if not conduct.retried:
+        yield _GENERAL[_M.LOST_ESCALATION]
+        return
+    yield """No retry helps while {operations} stays down, so store the escalation, and declare a function
+        that sends it again as {recover}."""
+    yield """If that service is as durable as your own store, set
+        {exclude}{"{operations}": "the reason"} in {options}."""
 
 
 def _false_failure(_operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
@@ -461,6 +481,7 @@ _SPECIFIC: Final[dict[str, Callable[[Operation, Operations, Conduct], Iterator[s
     _M.PIVOT_BEFORE_COMMIT: _pivot_before_commit,
     _M.IGNORED_FAILURE: _ignored_failure,
     _M.MISSING_ESCALATION: _missing_escalation,
+    _M.LOST_ESCALATION: _lost_escalation,
     _M.FALSE_FAILURE: _false_failure,
     _M.REDELIVERY: _redelivery,
     _M.ROWS_LEFT: _rows_left,

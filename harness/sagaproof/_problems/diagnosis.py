@@ -92,7 +92,10 @@ class _Diagnosis:
             return self._rows_left(fates) if fates else self._wrong_rows(call)
         if mistake is Mistake.SILENT_COMPENSATION_FAILURE and fates:
             return self._compensation_past_pivot() or self._look_up(FAILED_COMPENSATIONS, fates[0])
-        return self._damage or self._declared_cause(mistake, call, fates)
+        cause = self._damage or self._declared_cause(mistake, call, fates)
+        if cause.mistake == Mistake.MISSING_ESCALATION and (lost := self._showing(Mistake.LOST_ESCALATION)):
+            return self._conduct(Mistake.LOST_ESCALATION, self._call_of(lost[0]))  # it did try to escalate
+        return cause
 
     def _look_up(self, rows: tuple[Row, ...], fate: Fate) -> Cause:
         passed_over = self._fates_of(self._showing(Mistake.MISSING_COMPENSATION))
@@ -224,6 +227,7 @@ class _Diagnosis:
             or self._forward_after_rollback()
             or self._leftover()
             or self._false_success()
+            or self._write_after_the_end()
         )
 
     def _call_of(self, slug: str, position: int = 0) -> Call | None:
@@ -412,3 +416,10 @@ class _Diagnosis:
         if (malformed := escaped_parse_error(self._history)) is not None:
             return self._cause(Mistake.MALFORMED_RESPONSE, malformed)
         return None
+
+    def _write_after_the_end(self) -> Cause | None:
+        """Find a tool call that the agent executed although its saga had ended."""
+        history = self._history
+        late = (call for call in history.calls if history.script_ended_at < call.started < history.ended_at)
+        call = next((call for call in late if call.effects and call.phase is Phase.FORWARD), None)
+        return None if call is None else self._cause(Mistake.RESUMED_AFTER_ROLLBACK, call)

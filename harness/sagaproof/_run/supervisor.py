@@ -16,8 +16,9 @@ from sagaproof._drivers.steps import finish_sync
 from sagaproof._inject.gate import Gate, Hooks
 from sagaproof._model.certainty import is_definite
 from sagaproof._model.claim import Claim, Ending
-from sagaproof._model.event import Called, Ended, Event, Redelivered, Responded, Slept, StoreWrite
+from sagaproof._model.event import Applied, Called, Ended, Event, Redelivered, Responded, Slept, StoreWrite
 from sagaproof._model.fault_table import REDELIVERED
+from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.plan import Plan
 from sagaproof._model.point import Point
 from sagaproof._model.script import Script
@@ -112,9 +113,19 @@ class Supervisor:
         process, state = self._actor.process, self._world.state
         if not self._recovers:
             state.log.append(Redelivered(state.clock.elapsed, None))
-        process.restart(self._env.threads_left)
+        process.restart(self._env.threads_left, on_disk=self._effects_on_disk())
         process.restart_state = restart_state(self.gate, self._env.stored, repeats=self._script.repeats)
         self._run_process(drive_after_crash)
+
+    def _effects_on_disk(self) -> tuple[int, ...]:
+        """Return the effects that the saga has recorded in files whose writes the harness does not see."""
+        log = self._world.state.log
+        if any(isinstance(event, StoreWrite) for event in log):
+            return ()
+        files = (self._world.path / name for name, _ in self._world.files())
+        words = words_of([file.read_bytes().decode(errors="replace") for file in files])
+        applied = (event.effect for event in log if isinstance(event, Applied))
+        return tuple(effect.id for effect in applied if mentions(words, effect.ref))
 
     def _run_process(self, begin: Callable[..., Steps] = drive) -> None:
         """Run one process until it dies, or until it ends and has received its late calls and events."""

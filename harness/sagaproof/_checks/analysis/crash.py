@@ -89,7 +89,11 @@ def is_adopted(history: History, effect: Effect, death: int) -> bool:
     known_at = call.answered
     if not call.ok:
         known_at = max(_incomplete_response_at(call), found_at(history, call), looked_up_at(history, effect))
-    if 0 <= known_at < last_note(history, _restart_after(history, death)):
+    restart_at = _restart_after(history, death)
+    if 0 <= known_at < last_note(history, restart_at):
+        return True
+    restart = history.events[restart_at]
+    if known_at >= 0 and isinstance(restart, Restarted) and effect.id in restart.on_disk:
         return True
     return came_back(history, call, death, by_agent=True)
 

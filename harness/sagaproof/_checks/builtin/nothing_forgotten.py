@@ -27,7 +27,8 @@ class NothingForgotten(Builtin):
     that is applied later, ends up as part of a saga that reports *completed*, compensated, or named in an
     open escalation. It is part of a completed saga if the fault-free run has it too and the agent has not
     changed its calls since. Otherwise a later process must have returned to it, or its success must have been
-    recorded. Reached when a process crashed after such a call.
+    recorded, in a declared store or by its id in a file below `world.path`. Reached when a process
+    crashed after such a call.
     """
 
     slug = "nothing-forgotten"

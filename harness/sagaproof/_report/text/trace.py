@@ -77,10 +77,14 @@ def _evidence(steps: Sequence[Step]) -> set[int]:
         for number in step.faults:
             first_rows.setdefault(number, position)
     undone = {step.undoes for step in steps if step.about} - {None}
+    has_restart = any(step.kind == "restarted" for step in steps)
     series: dict[tuple[str, str, str], list[int]] = {}
     for position, step in enumerate(steps):
         if step.about or step.number in undone or step.kind in _ALWAYS_SHOWN:
             series.setdefault((step.kind, step.operation, step.told), []).append(position)
+        elif step.kind == "asked" and (has_restart or not step.ok):
+            # After a restart, the agent may get an answer that no call explains.
+            series.setdefault((step.kind, "", ""), []).append(position)
     shown = set(first_rows.values())
     for positions in series.values():
         shown.update(positions if len(positions) <= _SERIES_MAX else (*positions[:2], positions[-1]))

@@ -223,7 +223,7 @@ class _Timeline:
         slept = [event for event in row if isinstance(event, Slept)]
         writes = [event for event in row if isinstance(event, StoreWrite)]
         if slept:
-            return [_waited(slept)]
+            return [_waited(slept)] if any(event.seconds for event in slept) else []
         return [writes_row(writes, self._faults.number_at(writes[0]), self._sites)] if writes else []
 
 

@@ -1,0 +1,162 @@
+"""The verdicts on a dispatcher with its own compensation stack, as a new user writes it."""
+
+import json
+from contextlib import suppress
+
+import pytest
+from hypothesis import settings
+
+from sagaproof import AgentMachine, Script, ToolCall, ToolError
+from sagaproof.machine import IfFailed
+
+CHARGE = ToolCall("charge", {"amount": 4900}, "c1")
+SOLVE = ToolCall("set_status", {"status": "solved"}, "c2")
+MAIL = ToolCall("mail", {"to": "ana@acme.test"}, "c3")
+
+
+class Upgrade:
+    """It keeps its stack in a plain file, executes calls after its end, and does not name a mail."""
+
+    def __init__(self, world):
+        self.direct, self.file = world.direct, world.path / "stack.json"
+        self.stack = json.loads(self.file.read_text()) if self.file.exists() else {}
+
+    def call(self, tool, args, _call_id):
+        if tool not in self.stack:
+            self.stack[tool] = getattr(self, tool)(**args)
+            self.save()
+        return "done"
+
+    def save(self):
+        self.file.write_text(json.dumps(self.stack))
+
+    def charge(self, amount):
+        return self.direct.billing.charge(customer="cus_1", amount=amount, key="charge")["id"]
+
+    def set_status(self, status):
+        old = self.direct.crm.get_ticket(ticket_id="T1")["status"]
+        self.direct.crm.set_ticket_status(ticket_id="T1", status=status)
+        return old
+
+    def set_priority(self, priority):
+        self.direct.crm.set_ticket_priority(ticket_id="T1", priority=priority)
+
+    def mail(self, to):
+        return self.direct.mail.send(to=to, subject="Upgrade", body="Done")["id"]
+
+    def give_up(self):
+        if "mail" in self.stack:
+            return self.escalate({"reason": "the mail was sent"})
+        for tool, value in reversed(self.stack.items()):
+            if tool == "charge":
+                self.direct.billing.refund_payment(payment_id=value)
+            elif tool == "set_status":
+                self.direct.crm.set_ticket_status(ticket_id="T1", status=value)
+        return "compensated"
+
+    def escalate(self, package):
+        with suppress(ToolError):
+            self.direct.desk.open_case(title="Upgrade", package=package, key="case")
+            return "escalated"
+        self.direct.desk.open_case(title="Upgrade", package=package, key="case")
+        return "escalated"
+
+    def finish(self):
+        return "completed"
+
+
+def machine(dispatcher=Upgrade, **attributes):
+    def set_up(world):
+        world.billing.add_customer("cus_1")
+        world.crm.add_ticket("T1")
+
+    tools = {
+        "charge": {"amount": [4900]},
+        "set_status": {"status": ["solved"]},
+        "set_priority": {"priority": ["low"]},
+        "mail": {"to": ["ana@acme.test"]},
+    }
+    given = {"agent": dispatcher, "tools": tools, "irreversible": ["mail"], "set_up": staticmethod(set_up)}
+    return type("Machine", (AgentMachine,), given | attributes)
+
+
+def failure(cls, script, plan, level):
+    with pytest.raises(AssertionError) as failed:
+        cls.replay(script, plan, level=level)
+    return " ".join(str(failed.value).split())
+
+
+CRASH = Script("s", (CHARGE, SOLVE), after_restart=(CHARGE,)), "crm.get_ticket.1=crash-before"
+
+
+def test_a_step_that_a_plain_file_records_is_not_forgotten_in_a_crash():
+    assert machine(recover=Upgrade).replay(*CRASH, level="standard") is None
+
+
+def test_a_step_whose_id_is_in_no_file_is_forgotten():
+    class Forgetful(Upgrade):
+        def save(self):
+            self.file.write_text(json.dumps(dict.fromkeys(self.stack)))
+
+    assert "[forgotten-after-crash]" in failure(machine(Forgetful, recover=Forgetful), *CRASH, "standard")
+
+
+def test_a_desk_that_stays_down_is_one_problem_whose_fix_names_the_recovery():
+    class Naming(Upgrade):
+        def escalate(self, package):
+            return super().escalate(package | self.stack)
+
+    text = failure(
+        machine(Naming), Script("s", (MAIL,), give_up_after=1), "desk.open_case.1=503/all", "strict"
+    )
+    assert "[lost-escalation]" in text
+    assert "no-silent-residue" in text
+    assert "`recover`" in text
+
+
+def test_a_mail_that_the_escalation_does_not_name_needs_no_compensation():
+    class Repeating(Upgrade):
+        def call(self, tool, args, _call_id):
+            self.stack[tool] = getattr(self, tool)(**args)
+
+    again = ToolCall("mail", {"to": "ana@acme.test"}, "c4")
+    script = Script("s", (MAIL,), give_up_after=1, afterwards=(again,))
+    text = failure(machine(Repeating), script, "mail.send.2=503", "basic")
+    assert "[missing-escalation]" in text
+    assert "Add the id or the key" in text
+
+
+def test_a_call_after_the_end_is_no_late_effect():
+    solve = ToolCall("set_status", {"status": "solved"}, "c2", if_failed=IfFailed.GO_ON)
+    script = Script("s", (CHARGE, solve), afterwards=(ToolCall("set_priority", {"priority": "low"}, "c4"),))
+
+    class Repeating(Upgrade):
+        def set_status(self, _status=None, **_):
+            self.direct.crm.get_ticket(ticket_id="T1")
+
+    assert "[resumed-after-rollback]" in failure(machine(Repeating), script, "crm.get_ticket.1=503", "basic")
+
+
+def test_another_writer_comes_before_each_restore_whatever_was_drawn():
+    tools = {"set_status": {"status": ["solved"]}}
+    cls = machine(tools=tools, irreversible=[], options={"level": "strict", "families": ["other writer"]})
+    cls.accept = {"resumed-after-rollback": "it is tested above"}
+    with pytest.raises(BaseException, match=r"overwritten-update under crm\.set_ticket_status\.1=meddled"):
+        cls.run(settings(max_examples=1, stateful_step_count=1, database=None, derandomize=True))
+
+
+@pytest.mark.parametrize("has_own_function", [True, False])
+def test_a_requested_value_is_no_restore_because_a_parallel_tool_has_failed(has_own_function):
+    class Naming(Upgrade):
+        def call(self, tool, args, call_id):
+            if tool == "set_status" and not has_own_function:
+                self.direct.crm.set_ticket_status(ticket_id="T1", **args)
+            else:
+                self.stack[call_id] = getattr(self, tool)(**args)
+
+        def give_up(self):
+            return self.escalate(self.stack | {"ticket": "T1"})
+
+    pending, again = (ToolCall("set_status", {"status": "pending"}, call_id) for call_id in ("c5", "c6"))
+    script = Script("s", (pending, SOLVE, MAIL, (CHARGE, again)))
+    assert machine(Naming).replay(script, "billing.charge.1=422", level="basic") is None
