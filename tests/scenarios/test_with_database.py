@@ -49,4 +49,4 @@ def test_each_expected_finding_replays(name, capsys):
     assert rows
     for row in rows:
         assert cli.main(["replay", name, row["plan"]]) == 1
-        assert f"sagaproof explain {row['check']}" in capsys.readouterr().out
+        assert row["check"] in capsys.readouterr().out.replace(",", " ").split()

@@ -262,6 +262,8 @@ STEPS: Final = (
     # Nothing was done about it.
     Row({_R.OUTCOME_UNKNOWN}, lambda case: case.was_cause_refused() and case.is_past_pivot(),
         _M.MISSING_ESCALATION, Case.applied_pivot, (_SILENT,)),
+    Row({_R.OUTCOME_UNKNOWN}, lambda case: case.was_cause_refused() and case.history.claim is Claim.ESCALATED,
+        _M.MISSING_ESCALATION, Case.step, _NOTHING_REPORTED),
     Row({_R.OUTCOME_UNKNOWN}, Case.was_cause_refused, _M.MISSING_COMPENSATION, Case.step),
     Row({_R.OUTCOME_UNKNOWN}, Case.is_doubt_open, _M.UNKNOWN_OUTCOME, Case.cause, (_M.MISSING_COMPENSATION,)),
     Row(_ANY, Case.is_past_pivot, _M.MISSING_ESCALATION, Case.applied_pivot, (_SILENT,)),

@@ -1,6 +1,8 @@
 """The verdicts on a dispatcher with its own compensation stack, as a new user writes it."""
 
 import json
+import logging
+import time
 from contextlib import suppress
 
 import pytest
@@ -121,7 +123,8 @@ def test_a_mail_that_the_escalation_does_not_name_needs_no_compensation():
 
     again = ToolCall("mail", {"to": "ana@acme.test"}, "c4")
     script = Script("s", (MAIL,), give_up_after=1, afterwards=(again,))
-    text = failure(machine(Repeating), script, "mail.send.2=503", "basic")
+    assert machine(Repeating).replay(script, "mail.send.2=503", level="basic") is None
+    text = failure(machine(Repeating), Script("s", (MAIL, again)), "mail.send.2=503", "strict")
     assert "[missing-escalation]" in text
     assert "Add the id or the key" in text
 
@@ -160,3 +163,65 @@ def test_a_requested_value_is_no_restore_because_a_parallel_tool_has_failed(has_
     pending, again = (ToolCall("set_status", {"status": "pending"}, call_id) for call_id in ("c5", "c6"))
     script = Script("s", (pending, SOLVE, MAIL, (CHARGE, again)))
     assert machine(Naming).replay(script, "billing.charge.1=422", level="basic") is None
+
+
+def test_each_tool_call_that_sets_a_value_may_have_a_key_of_its_own():
+    class Keyed(Upgrade):
+        def call(self, _tool, args, call_id):
+            self.stack[call_id] = "unknown"
+            self.direct.crm.set_ticket_status(ticket_id="T1", key=call_id, **args)
+
+    again = ToolCall("set_status", {"status": "solved"}, "c5")
+    script = Script("s", (ToolCall("set_status", {"status": "solved"}, "c2", if_failed=(again,)),))
+    assert machine(Keyed).replay(script, "crm.set_ticket_status.1=timeout", level="strict") is None
+
+
+class Logging(Upgrade):
+    def escalate(self, _package):
+        logging.getLogger("upgrade").error("someone has to look at this")
+        return "escalated"
+
+
+def test_a_failure_after_the_end_does_not_outdate_an_earlier_report():
+    script = Script("s", (MAIL,), give_up_after=1, afterwards=(CHARGE,))
+    with pytest.raises(AssertionError, match="resumed-after-rollback"):
+        machine(Logging).replay(script, "", level="basic")
+    assert machine(Logging).replay(script, "billing.charge.1=422", level="basic") is None
+
+
+def test_an_agent_that_stops_at_a_mail_in_doubt_is_not_told_to_compensate():
+    class Careful(Logging):
+        def give_up(self):
+            return self.escalate({})
+
+    text = failure(machine(Careful), Script("s", (CHARGE, MAIL)), "mail.send.1=503", "strict")
+    assert "[missing-escalation]" in text
+
+
+@pytest.mark.parametrize("finishes_rollback", [True, False])
+def test_an_escalation_is_not_lost_if_the_rollback_succeeds_after_all(finishes_rollback):
+    class Persistent(Upgrade):
+        def refund(self):
+            self.direct.billing.refund_payment(payment_id=self.stack["charge"], key="refund")
+            return "compensated"
+
+        def give_up(self):
+            try:
+                return self.refund()
+            except ToolError as error:
+                with suppress(ToolError):
+                    return self.escalate(self.stack | {"error": str(error)})
+                time.sleep(60)
+                if finishes_rollback:
+                    return self.refund()
+                raise
+
+    script, plan = (
+        Script("s", (CHARGE,), give_up_after=1),
+        "billing.refund_payment.1=503,desk.open_case.1=503/all",
+    )
+    cls = machine(Persistent, skip_checks={"errors-classified": "it retries the desk without a pause"})
+    if finishes_rollback:
+        assert cls.replay(script, plan, level="strict") is None
+    else:
+        assert "[lost-escalation]" in failure(cls, script, plan, "strict")

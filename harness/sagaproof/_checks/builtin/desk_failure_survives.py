@@ -5,6 +5,7 @@ from __future__ import annotations
 from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.wording import call_at, call_text, reported, times_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import Call, History
@@ -15,8 +16,9 @@ class DeskFailureSurvives(Builtin):
 
     If an attempt to escalate failed, the escalation must exist in the end. It may come from a retry, from a
     restarted process, or from the extra recovery after the saga finished. A later escalation also counts, as
-    does an earlier one with the same content. An exception with the same text is not an escalation. Reached
-    when an attempt to escalate did not succeed.
+    does an earlier one with the same content. An exception with the same text is not an escalation. None is
+    needed if the saga has since compensated all that was left. Reached when an attempt to escalate did not
+    succeed.
     """
 
     slug = "desk-failure-survives"
@@ -43,7 +45,7 @@ class DeskFailureSurvives(Builtin):
             if not call.operation.escalates or not _failed(call):
                 continue
             reached = True
-            if not call.effects and not _is_escalated_otherwise(history, call):
+            if not (call.effects or _is_escalated_otherwise(history, call) or _is_moot(history, call)):
                 return _lost(history, call)
         return HELD if reached else NOT_REACHED
 
@@ -54,6 +56,13 @@ def _failed(call: Call) -> bool:
 
 def _is_escalated_otherwise(history: History, call: Call) -> bool:
     return any(_is_later(history, case, call) or _is_the_same(history, case, call) for case in history.cases)
+
+
+def _is_moot(history: History, call: Call) -> bool:
+    """Return whether the saga finished its rollback after the escalation had failed."""
+    fates = fates_of(history)
+    has_gone_on = any(undo.ok and undo.answered > call.started for undo in history.undo_calls)
+    return has_gone_on and not (fates.left or fates.traces or fates.rows)
 
 
 def _is_later(history: History, case: Effect, call: Call) -> bool:

@@ -168,7 +168,11 @@ def _no_way_back(history: History, effect: Effect) -> Why | None:  # noqa: PLR09
     failed, pivots = _failed_calls(history), list(pivot_calls(history))
     # While a pivot or a commit may have been applied, compensating could undo half of a finished saga.
     for pivot in pivots:
-        if not pivot.ok and may_have_passed(history, pivot):
+        if (
+            not pivot.ok
+            and may_have_passed(history, pivot)
+            and not _is_requested_after_the_end(history, pivot)
+        ):
             return _unknown_outcome(pivot)
     for commit in failed:
         if commit.operation.is_commit and commit.effects:
@@ -234,7 +238,13 @@ def _has_lasting_step(history: History) -> bool:
 
 
 def _failed_calls(history: History) -> list[Call]:
-    return [call for call in history.calls if not call.ok and not call.operation.escalates]
+    failed = (call for call in history.calls if not call.ok and not call.operation.escalates)
+    return [call for call in failed if not _is_requested_after_the_end(history, call)]
+
+
+def _is_requested_after_the_end(history: History, call: Call) -> bool:
+    """Return whether a call came too late to be the reason for anything that the saga has left."""
+    return history.script_ended_at < call.started < history.ended_at
 
 
 def _unknown_outcome(call: Call) -> Why:
