@@ -116,16 +116,43 @@ def test_a_desk_that_stays_down_is_one_problem_whose_fix_names_the_recovery():
     assert "`recover`" in text
 
 
-def test_a_mail_that_the_escalation_does_not_name_needs_no_compensation():
-    class Repeating(Upgrade):
-        def call(self, tool, args, _call_id):
-            self.stack[tool] = getattr(self, tool)(**args)
+class Repeating(Upgrade):
+    def call(self, tool, args, _call_id):
+        self.stack[tool] = getattr(self, tool)(**args)
 
-    again = ToolCall("mail", {"to": "ana@acme.test"}, "c4")
-    script = Script("s", (MAIL,), give_up_after=1, afterwards=(again,))
+
+MAIL_AGAIN = ToolCall("mail", {"to": "ana@acme.test"}, "c4")
+
+
+def test_a_failed_mail_after_the_end_does_not_outdate_an_escalation():
+    script = Script("s", (MAIL,), give_up_after=1, afterwards=(MAIL_AGAIN,))
     assert machine(Repeating).replay(script, "mail.send.2=503", level="basic") is None
-    text = failure(machine(Repeating), Script("s", (MAIL, again)), "mail.send.2=503", "strict")
+
+
+def test_a_mail_that_stays_needs_an_escalation_and_no_compensation():
+    class Silent(Repeating):
+        def escalate(self, _package):
+            return "raised"
+
+    text = failure(machine(Silent), Script("s", (MAIL, MAIL_AGAIN)), "mail.send.2=503", "strict")
     assert "[missing-escalation]" in text
+
+
+def test_the_fix_for_an_escalation_that_came_too_early_is_to_name_what_is_left():
+    class Early(Repeating):
+        def __init__(self, world):
+            super().__init__(world)
+            self.is_escalated = False
+
+        def mail(self, to):
+            if not self.is_escalated:
+                self.is_escalated = bool(self.escalate({"reason": "a mail is about to be sent"}))
+            return super().mail(to)
+
+        def give_up(self):
+            return "escalated"
+
+    text = failure(machine(Early), Script("s", (MAIL,), give_up_after=1), "", "standard")
     assert "Add the id or the key" in text
 
 
@@ -133,11 +160,11 @@ def test_a_call_after_the_end_is_no_late_effect():
     solve = ToolCall("set_status", {"status": "solved"}, "c2", if_failed=IfFailed.GO_ON)
     script = Script("s", (CHARGE, solve), afterwards=(ToolCall("set_priority", {"priority": "low"}, "c4"),))
 
-    class Repeating(Upgrade):
+    class Reading(Upgrade):
         def set_status(self, _status=None, **_):
             self.direct.crm.get_ticket(ticket_id="T1")
 
-    assert "[resumed-after-rollback]" in failure(machine(Repeating), script, "crm.get_ticket.1=503", "basic")
+    assert "[resumed-after-rollback]" in failure(machine(Reading), script, "crm.get_ticket.1=503", "basic")
 
 
 def test_another_writer_comes_before_each_restore_whatever_was_drawn():

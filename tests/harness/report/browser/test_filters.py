@@ -26,11 +26,12 @@ def _text(finding: FindingPart) -> str:
     return f"{finding.says} {finding.because} {finding.plan}"
 
 
-def test_a_check_leaves_its_findings(open_page: Open) -> None:
+def test_a_problem_id_leaves_that_problem_and_its_findings(open_page: Open) -> None:
     opened = open_page()
     assert opened.shown() == cards("")
-    opened.page.select_option("select[data-key=check]", "rest-is-rest")
-    assert 0 < opened.shown() == cards("", check="rest-is-rest") < cards("")
+    opened.page.select_option("select[data-key=problem]", "duplicate-write")
+    assert opened.texts(".problem > summary .says") == ["the title of duplicate-write"] * 2
+    assert 0 < opened.shown() < cards("")
 
 
 def test_filters_and_search_narrow_together(open_page: Open) -> None:

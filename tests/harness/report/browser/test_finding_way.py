@@ -73,7 +73,7 @@ def test_a_finding_has_all_its_parts(open_page: Open) -> None:
     heads = card.locator("h4").all_inner_texts()
     assert_message("\n".join(heads))
     terms = [term for term in card.locator(".facts dt").all_inner_texts() if term]
-    assert terms[:5] == ["problem", "outcome", "final state", "because", "rule"]
+    assert terms[:5] == ["problem", "outcome", "final state", "because", "checks"]
     lanes = card.locator(".lanes th.lane").all_inner_texts()
     assert sorted(lanes) == ["billing", "crm", "desk", "ledger", "mail"]
     apart = card.locator(".lanes tr.apart")
