@@ -353,17 +353,21 @@ class LogicalCalls:
             return True
         # A tool may know its object without being told, and then it is given only the value.
         field = operation.field_to_restore or ""
-        # In a turn with several tools, the failure may be that of another tool.
-        running = self.requested.tool_on_stack()
-        is_of_running = any(
-            one.tool == running and one.mentions([delivery.args.get(field)]) for one in self.requested.current
+        is_first_try = not targets and (
+            not has_failed or self._has_other_tool_failed(delivery.args.get(field), log)
         )
-        is_first_try = not targets and (not has_failed or is_of_running or _has_tool_just_failed(log))
         if field in delivery.args and is_first_try and self.requested.mention([delivery.args[field]]):
             return True
         repeated = self.requested.current & self.requested.succeeded
         earlier = (call for call in self.all if call.phase is Phase.FORWARD and call.requested & repeated)
         return any((call.operation, call.args) == (operation.full, delivery.args) for call in earlier)
+
+    def _has_other_tool_failed(self, value: object, log: Sequence[Event]) -> bool:
+        """Return whether a failure in this turn is not that of the tool which now sets this value."""
+        running = self.requested.tool_on_stack()
+        if any(one.tool == running and one.mentions([value]) for one in self.requested.current):
+            return True
+        return _has_tool_just_failed(log)
 
     def _targets_step(self, binding: Binding | None) -> bool:
         target = None if binding is None else binding.call

@@ -131,8 +131,12 @@ class _Failures:
         """Let another writer change the object of each step before its compensation, if the level does."""
         trials = self._trials
         points = {call.first.point for call in steps if call.index in usual.undos_of}
-        for place in trials.places(usual) if points and trials.settings.faults else ():
-            for injection in place.fitting if place.point in points else ():
+        if not points or not trials.settings.faults:
+            return
+        for place in trials.places(usual):
+            if place.point not in points:
+                continue
+            for injection in place.fitting:
                 if FAULTS[injection.fault].meanwhile is not None:
                     yield trials.run(usual.script, EMPTY.plus(injection), usual)
 

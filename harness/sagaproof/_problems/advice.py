@@ -404,7 +404,7 @@ def _missing_compensation(operation: Operation, operations: Operations, conduct:
     elif operation.is_assumed:
         yield f"If {when}, take {OPERATIONS} back, provided that the service can. Otherwise {otherwise}."
     elif undos and operation.cls is EffectClass.IRREVERSIBLE:  # its undo only fences a late request
-        yield f"{OPERATIONS} cannot be taken back, so {otherwise}."
+        yield f"{OPERATIONS} cannot be undone, so {otherwise}."
     elif undos:
         yield f"If {when}, compensate {operation.full} by passing its id to {undos[0]}."
     elif operation.vendor is not None:

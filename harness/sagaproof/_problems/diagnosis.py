@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from sagaproof._checks.analysis.agent_steps import can_roll_back, failed_step_of, steps_of
+from sagaproof._checks.analysis.agent_steps import can_roll_back, failed_step_of, is_after_the_end, steps_of
 from sagaproof._checks.analysis.retries import too_soon
 from sagaproof._checks.analysis.tool_hints import broken_hint
 from sagaproof._checks.analysis.uncertainty import is_confirmed
@@ -420,6 +420,6 @@ class _Diagnosis:
     def _write_after_the_end(self) -> Cause | None:
         """Find a tool call that the agent executed although its saga had ended."""
         history = self._history
-        late = (call for call in history.calls if history.script_ended_at < call.started < history.ended_at)
+        late = (call for call in history.calls if is_after_the_end(history, call))
         call = next((call for call in late if call.effects and call.phase is Phase.FORWARD), None)
         return None if call is None else self._cause(Mistake.RESUMED_AFTER_ROLLBACK, call)

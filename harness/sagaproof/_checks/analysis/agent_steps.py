@@ -221,3 +221,8 @@ def failed_step_of(steps: list[Step], call: Call) -> Step | None:
     """Return a step that may have made a call, and that did not report success."""
     makers = _possible_makers(steps, call.arrivals[0])
     return next((step for step in makers if step.requests[-1].outcome != "ok"), None)
+
+
+def is_after_the_end(history: History, call: Call) -> bool:
+    """Return whether the agent requested a call after its saga had ended."""
+    return history.script_ended_at < call.started < history.ended_at

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Hashable
 
+from sagaproof._checks.analysis.agent_steps import is_after_the_end
 from sagaproof._checks.analysis.committed_rows import has_pending_outbox
 from sagaproof._checks.analysis.human_decisions import never_requested
 from sagaproof._checks.fate.mailings import completed_mailings
@@ -64,7 +65,7 @@ def _requested_after_end(fault_free: History) -> Counter[Hashable]:
     return Counter(
         fault_free.meaning(effect)
         for effect in fault_free.standing
-        if fault_free.script_ended_at < fault_free.calls[effect.call].started < fault_free.ended_at
+        if is_after_the_end(fault_free, fault_free.calls[effect.call])
     )
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from sagaproof._checks.analysis.agent_steps import is_after_the_end
 from sagaproof._checks.analysis.committed_rows import is_only_notifying
 from sagaproof._checks.analysis.compensations import all_undos, decisive_undo, has_compensation, undos_for
 from sagaproof._checks.analysis.crash import crash_after, deaths
@@ -168,11 +169,7 @@ def _no_way_back(history: History, effect: Effect) -> Why | None:  # noqa: PLR09
     failed, pivots = _failed_calls(history), list(pivot_calls(history))
     # While a pivot or a commit may have been applied, compensating could undo half of a finished saga.
     for pivot in pivots:
-        if (
-            not pivot.ok
-            and may_have_passed(history, pivot)
-            and not _is_requested_after_the_end(history, pivot)
-        ):
+        if not pivot.ok and may_have_passed(history, pivot) and not is_after_the_end(history, pivot):
             return _unknown_outcome(pivot)
     for commit in failed:
         if commit.operation.is_commit and commit.effects:
@@ -239,12 +236,8 @@ def _has_lasting_step(history: History) -> bool:
 
 def _failed_calls(history: History) -> list[Call]:
     failed = (call for call in history.calls if not call.ok and not call.operation.escalates)
-    return [call for call in failed if not _is_requested_after_the_end(history, call)]
-
-
-def _is_requested_after_the_end(history: History, call: Call) -> bool:
-    """Return whether a call came too late to be the reason for anything that the saga has left."""
-    return history.script_ended_at < call.started < history.ended_at
+    # A call after the end came too late to be the reason for anything that the saga has left.
+    return [call for call in failed if not is_after_the_end(history, call)]
 
 
 def _unknown_outcome(call: Call) -> Why:
