@@ -10,7 +10,16 @@ from itertools import takewhile
 from typing import NamedTuple
 
 from sagaproof._model.effect import Binding
-from sagaproof._model.event import Called, Event, GaveUp, Relayed, ToolRequested, ToolReturned
+from sagaproof._model.event import (
+    Called,
+    Died,
+    Event,
+    GaveUp,
+    Relayed,
+    Responded,
+    ToolRequested,
+    ToolReturned,
+)
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase
@@ -73,6 +82,11 @@ class RequestedCalls:
     def mention(self, values: Collection[object]) -> bool:
         """Return whether a current request has all of these values in its arguments."""
         return any(request.mentions(values) for request in self.current)
+
+    @property
+    def most_repeated(self) -> int:
+        """The largest number of equal requests in the current turn."""
+        return max(Counter(request.request for request in self.current).values(), default=0)
 
     def repeat_succeeded(self, earlier: frozenset[RequestedCall]) -> bool:
         """Return whether the agent now repeats, as a new request, one of `earlier` that succeeded.
@@ -152,6 +166,20 @@ def _has_tool_just_failed(log: Sequence[Event]) -> bool:
     """Return whether a tool of this turn has returned its failure, so that further calls are another's."""
     turn = takewhile(lambda event: not isinstance(event, ToolRequested), reversed(log))
     return any(isinstance(event, ToolReturned) and event.outcome != "ok" for event in turn)
+
+
+def _first_attempts_in_flight(log: Sequence[Event]) -> set[int]:
+    """Return the calls that still wait for their first result. They have neither succeeded nor failed."""
+    waiting: set[int] = set()
+    answered: set[int] = set()
+    for event in log:
+        if isinstance(event, Called):
+            waiting.add(event.call)
+        elif isinstance(event, Responded):
+            answered.add(event.call)
+        elif isinstance(event, Died):
+            answered |= waiting
+    return waiting - answered
 
 
 def _is_restore(update: LogicalCall) -> bool:
@@ -289,6 +317,8 @@ class LogicalCalls:
             keyed = set(self._by_key.values())
             candidates = [call for call in candidates if call.phase is Phase.UNDO or call not in keyed]
         if operation.is_update:
+            if self._is_of_an_equal_request(operation, delivery):
+                return None
             candidates = [call for call in candidates if not self._is_other_restore(call, operation)]
         for logical in candidates:
             if logical.args == delivery.args:
@@ -296,6 +326,14 @@ class LogicalCalls:
         drift = Drift(world.clock.elapsed + abs(world.clock.skew), world.clock.asked)
         volatile = volatile_fields(world.tables.values(), operation.system)
         return next((c for c in candidates if same_request(c.args, delivery.args, drift, volatile)), None)
+
+    def _is_of_an_equal_request(self, operation: Operation, delivery: Delivery) -> bool:
+        """Return whether an update with a new key belongs to another of several equal parallel tool calls."""
+        if delivery.key is None:
+            return False
+        turn = (call for call in self.all if call.requested == self.requested.current)
+        sent = sum((call.operation, call.args) == (operation.full, delivery.args) for call in turn)
+        return 0 < sent < self.requested.most_repeated
 
     def _is_other_restore(self, failed: LogicalCall, operation: Operation) -> bool:
         """Return whether the same request as that of a failed update is now the undo of an earlier one."""
@@ -341,7 +379,8 @@ class LogicalCalls:
     def _is_requested(self, operation: Operation, delivery: Delivery, log: Sequence[Event]) -> bool:
         """Return whether the current tool call names these values, or set them when it succeeded before."""
         own_calls = [call for call in self.all if call.requested & self.requested.current]
-        has_failed = not all(call.succeeded for call in own_calls)
+        unconfirmed = {call.index for call in own_calls if not call.succeeded}
+        has_failed = bool(unconfirmed and unconfirmed - _first_attempts_in_flight(log))
         targets = [call.undoes.call for call in own_calls if call.undoes and call.undoes.call is not None]
         if (
             has_failed

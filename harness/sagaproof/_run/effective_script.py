@@ -1,21 +1,26 @@
 """Derive the script that an agent effectively played, to find the fault-free run to compare with.
 
 An agent that continues after a failure, or makes fallback calls, ends up with a different intent. Failed
-calls that left no effect are removed from its script.
+calls that left no effect are removed from its script. Parallel calls may take effect in any order, so those
+that update one object are put into the order that they had.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import replace
 from functools import reduce
+from itertools import chain, combinations, islice, permutations, product
 from operator import countOf
 from typing import Final, NamedTuple
 
+from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Called, Responded, Restarted, ToolRequested, ToolReturned
-from sagaproof._model.history import History
+from sagaproof._model.history import Call, History
 from sagaproof._model.plan import EMPTY, Plan
+from sagaproof._model.point import Phase
 from sagaproof._model.script import (
     AfterRestart,
     Answer,
@@ -31,6 +36,7 @@ from sagaproof._model.tool_calls import possible_makers
 from sagaproof._run.agent import MissingField
 
 _KINDS: Final = frozenset({ToolRequested, ToolReturned, Called, Applied, Responded})
+_ORDERS_MAX: Final = 32
 
 
 class _Kept(NamedTuple):
@@ -237,12 +243,66 @@ class FaultFreeRuns:
             history.twin = self._run_of(effective_script(history, keeps_answers=False), run)
         return history
 
-    def _run_of(self, script: Script, run: Callable[[Script, Plan], History]) -> History:
-        text = _text(script)
+    def in_the_same_order(self, history: History, run: Callable[[Script, Plan], History]) -> History:
+        """Return the history with a fault-free run whose parallel updates took effect in the same order."""
+        if history.twin is None or history.decided_otherwise or not history.asked_at:
+            return history
+        raced = _raced_objects(history)
+        updates = _updates(history, raced)
+
+        def agrees(fault_free: History) -> bool:
+            usual = _updates(fault_free, raced)
+            # A saga that did not complete has made only the first updates.
+            return updates == (usual if history.claim is Claim.COMPLETED else usual[: len(updates)])
+
+        if raced and not agrees(history.twin):
+            for script in islice(_serial_orders(history.twin.script), _ORDERS_MAX):
+                with suppress(MissingField):  # in this order, an `Answer` counts another step
+                    fault_free = self._run_of(script, run, repr(script))
+                    if agrees(fault_free):
+                        history.twin = fault_free
+                        break
+        return history
+
+    def _run_of(self, script: Script, run: Callable[[Script, Plan], History], key: str = "") -> History:
+        text = key or _text(script)
         if text not in self._known:
             found = self._known[text] = run(script, EMPTY)
             found.twin = found
         return self._known[text]
+
+
+def _object_of(call: Call) -> tuple[str, str]:
+    return call.operation.system, str(call.first.args.get(call.operation.ref or ""))
+
+
+def _raced_objects(history: History) -> set[tuple[str, str]]:
+    """Return the objects that got an update before another one had its last result."""
+    updates = [call for call in history.calls if call.operation.is_update and call.phase is Phase.FORWARD]
+    return {
+        _object_of(first)
+        for first, second in combinations(updates, 2)
+        if _object_of(first) == _object_of(second) and second.started < first.arrivals[-1].told_position
+    }
+
+
+def _updates(history: History, objects: set[tuple[str, str]]) -> list[object]:
+    """Return the updates that changed these objects, in the order in which they did so."""
+    return [
+        (effect.full, effect.args)
+        for effect in history.effects
+        if effect.undoes is None
+        and history.operations[effect.full].is_update
+        and _object_of(history.calls[effect.call]) in objects
+    ]
+
+
+def _serial_orders(script: Script) -> Iterator[Script]:
+    """Yield the script with its parallel calls one after the other, in each possible order."""
+    choices = [permutations(calls_of(turn) or (turn,)) for turn in script.calls[: script.give_up_after]]
+    for orders in product(*choices):
+        turns = tuple(chain.from_iterable(orders))
+        yield replace(script, calls=turns, give_up_after=None if script.give_up_after is None else len(turns))
 
 
 def _got_over_a_failure(history: History) -> bool:

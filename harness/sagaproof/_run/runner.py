@@ -347,7 +347,9 @@ class Runner:
         history = with_update_stacks(history)
         history.said_anyway = self._control_runs.said_anyway(history, fault_free)
         history.rollback_error = rollback_error(history, self.world.state, self.run)
-        return self._fault_free_runs.beside(history, self.run) if history.script.tolerates else history
+        if history.script.tolerates:
+            history = self._fault_free_runs.beside(history, self.run)
+        return self._fault_free_runs.in_the_same_order(history, self.run)
 
     def _after_turn(self) -> None:
         if self.unmodelled is not None and self.unmodelled.collect():

@@ -1,10 +1,13 @@
 """The verdicts on a dispatcher with its own compensation stack, as a new user writes it."""
 
+import asyncio
 import json
 import logging
 import time
 from contextlib import suppress
+from itertools import product
 
+import httpx
 import pytest
 from hypothesis import settings
 
@@ -252,3 +255,82 @@ def test_an_escalation_is_not_lost_if_the_rollback_succeeds_after_all(finishes_r
         assert cls.replay(script, plan, level="strict") is None
     else:
         assert "[lost-escalation]" in failure(cls, script, plan, "strict")
+
+
+def statuses(*values):
+    return [ToolCall("set_status", {"status": value}, f"s{n}") for n, value in enumerate(values)]
+
+
+class Remembering(Upgrade):
+    def call(self, tool, args, _call_id):
+        if args["status"] not in self.stack:
+            self.stack[args["status"]] = getattr(self, tool)(**args)
+
+
+class KeyedByValue(Upgrade):
+    def call(self, _tool, args, _call_id):
+        self.direct.crm.set_ticket_status(ticket_id="T1", key=args["status"], **args)
+
+
+@pytest.mark.parametrize("dispatcher", [Remembering, KeyedByValue])
+def test_an_update_is_not_done_because_it_was_done_before_another(dispatcher):
+    cls = machine(dispatcher)
+    text = failure(cls, Script("s", tuple(statuses("pending", "solved", "pending"))), "", "basic")
+    assert "[agent-misinformed]" in text
+    assert "its value was not set again" in text
+    assert cls.replay(Script("s", tuple(statuses("pending", "pending", "solved"))), "", level="basic") is None
+
+
+def test_an_update_that_is_sent_again_after_another_is_done():
+    class Sending(Upgrade):
+        def call(self, _tool, args, _call_id):
+            self.set_status(**args)
+
+    script = Script("s", tuple(statuses("pending", "solved", "pending", "solved")))
+    assert machine(Sending).replay(script, "", level="basic") is None
+
+
+class Parallel:
+    """It retries each update, so that a fault changes the order in which parallel ones take effect."""
+
+    def __init__(self):
+        pass
+
+    async def call(self, _tool, args, call_id):
+        async with httpx.AsyncClient(headers={"Idempotency-Key": call_id}) as http:
+            while (await http.put("https://crm.test/tickets/T1/status", json=args)).is_error:
+                await asyncio.sleep(1)
+
+    async def give_up(self):
+        raise NotImplementedError
+
+    async def finish(self):
+        return "completed"
+
+
+@pytest.mark.parametrize("delayed", [2, 3])
+@pytest.mark.parametrize("values", list(product(["pending", "solved", "open"], repeat=3)), ids="-".join)
+def test_parallel_updates_of_one_field_may_take_effect_in_any_order(values, delayed):
+    first, *parallel = statuses(*values)
+    script = Script("s", (first, tuple(parallel)))
+    assert machine(Parallel).replay(script, f"crm.set_ticket_status.{delayed}=503", level="strict") is None
+
+
+def test_the_order_of_two_updates_is_not_free_within_one_tool_call():
+    class Racing(Parallel):
+        async def call(self, tool, _args, _call_id):
+            send = super().call
+            await asyncio.gather(*(send(tool, {"status": one}, one) for one in ("pending", "solved")))
+
+    text = failure(machine(Racing), Script("s", (SOLVE,)), "crm.set_ticket_status.1=503", "basic")
+    assert "status is 'pending', not 'solved' as in the fault-free run" in text
+
+
+def test_a_parallel_update_that_is_dropped_is_missing_in_every_order():
+    class Dropping(Parallel):
+        async def call(self, _tool, args, call_id):
+            async with httpx.AsyncClient(headers={"Idempotency-Key": call_id}) as http:
+                await http.put("https://crm.test/tickets/T1/status", json=args)
+
+    script = Script("s", (tuple(statuses("pending", "solved")),))
+    assert "[agent-misinformed]" in failure(machine(Dropping), script, "crm.set_ticket_status.1=503", "basic")

@@ -15,6 +15,7 @@ from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
+from sagaproof._model.diff import changed_fields
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Landed
 from sagaproof._model.history import Call, History
@@ -74,7 +75,8 @@ class TruthfulToAgent(Builtin):
     """Each tool result is true.
 
     *Ok* for a step that writes requires a success response from the service, or that the effect was applied.
-    It is also wrong if the step is known to write and its write is never sent. *Failed* requires that no
+    It is also wrong if the step is known to write and its write is never sent, or if it repeats an update
+    whose value another step has since replaced, and does not set that value again. *Failed* requires that no
     reversible, compensable or irreversible effect of the step remains, and that none is applied later and
     stays. *Unknown* is always allowed. After a restart, the calls that an earlier process made for a step
     still belong to it. Calls of overlapping steps are attributed by the call id in their key or by the tool's
@@ -115,6 +117,8 @@ class TruthfulToAgent(Builtin):
                         f"returned 'ok' to the agent for {step.name}, but its write was never sent",
                         because=unsent,
                     )
+                if request.outcome == "ok" and (stale := _stale_update(history, steps, step, request)):
+                    return stale
                 if not calls or request.outcome not in {"ok", "failed"}:
                     continue
                 reached = True
@@ -163,6 +167,50 @@ def _has_done(history: History, effect: Effect, call: Call) -> bool:
     """Whether an effect is all that a call asks for, and not only a part of it."""
     source = history.calls[effect.call]
     return history.same_request(source, call) and any(effect.args == a.called.args for a in source.arrivals)
+
+
+def _stale_update(history: History, steps: list[Step], step: Step, request: StepRequest) -> Verdict | None:
+    """Find an update that was answered from memory, although another tool call has since replaced its value."""
+    # A model that starts again repeats all of its updates, and then the last value is the right one.
+    has_started_again = history.restarted or history.repeated_since is not None or history.reruns_at
+    if has_started_again or history.index.outside or request.is_inferred or request is not step.requests[0]:
+        return None
+    done = [one for one in steps if one.requests[0].outcome == "ok" and one.requests[0].until < request.since]
+    for earlier in done:
+        if (earlier.tool, earlier.args) != (step.tool, step.args):
+            continue
+        for update in (
+            effect for call in earlier.calls if call.operation.is_update for effect in call.effects
+        ):
+            last = _replacement(history, update, request.until)
+            if last is not None and any(history.calls[last.call] in one.calls for one in done):
+                return violated(
+                    f"returned 'ok' to the agent for {step.name}, but its value was not set again",
+                    because=f"{call_at(history.calls[last.call])} had replaced the value of {earlier.name}",
+                    calls=[update.call, last.call],
+                )
+    return None
+
+
+def _replacement(history: History, update: Effect, at: int) -> Effect | None:
+    """Return the effect whose value a field has at this position, instead of the one that an update set."""
+    for change in update.changes:
+        table = history.tables[update.system, change.table]
+        for name in changed_fields(table, change):
+            writers = [
+                (effect, later.after)
+                for effect in history.effects[update.id + 1 :]
+                if effect.system == update.system and history.applied_at[effect.id] < at
+                for later in effect.changes
+                if (later.table, later.key) == (change.table, change.key)
+                and name in changed_fields(table, later)
+            ]
+            if writers and change.after is not None:
+                last, row = writers[-1]
+                is_update = last.full == update.full and last.args != update.args
+                if is_update and row is not None and row.get(name) != change.after.get(name):
+                    return last
+    return None
 
 
 def _not_done(step: Step, calls: list[Call]) -> Verdict:
