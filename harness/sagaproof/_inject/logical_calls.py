@@ -316,6 +316,8 @@ class LogicalCalls:
             # An old value may equal the one that a failed update tried to set. Then only the key tells.
             keyed = set(self._by_key.values())
             candidates = [call for call in candidates if call.phase is Phase.UNDO or call not in keyed]
+        if operation.field_to_restore is not None:
+            candidates = [call for call in candidates if not self._is_replaced(call, operation)]
         if operation.is_update:
             if self._is_of_an_equal_request(operation, delivery):
                 return None
@@ -326,6 +328,20 @@ class LogicalCalls:
         drift = Drift(world.clock.elapsed + abs(world.clock.skew), world.clock.asked)
         volatile = volatile_fields(world.tables.values(), operation.system)
         return next((c for c in candidates if same_request(c.args, delivery.args, drift, volatile)), None)
+
+    def _is_replaced(self, failed: LogicalCall, operation: Operation) -> bool:
+        """Return whether the turn of a failed update is over, and another update has since set its field.
+
+        The same value is then a new step, or the undo of that other update.
+        """
+        if failed.phase is not Phase.FORWARD or failed.requested == self.requested.current:
+            return False
+        ref = operation.ref or ""
+        return any(
+            (later.operation, later.args.get(ref)) == (failed.operation, failed.args.get(ref))
+            for later in self.all[failed.index + 1 :]
+            if later.succeeded and later.args != failed.args
+        )
 
     def _is_of_an_equal_request(self, operation: Operation, delivery: Delivery) -> bool:
         """Return whether an update with a new key belongs to another of several equal parallel tool calls."""

@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import chain
 from typing import Final
 
-from sagaproof._checks.analysis.agent_steps import said_to_model
+from sagaproof._checks.analysis.agent_steps import can_roll_back, said_to_model
 from sagaproof._checks.analysis.escalation_cause import names_timeout
 from sagaproof._machine.explore_new_scripts import call_towards, first_and_last, had_effect
 from sagaproof._machine.session import Session, Violation
@@ -107,8 +107,24 @@ class _Table:
                         runs.append(trials.run(self._script, plan, fault_free))
                         self._add(plan[0], runs[-1])
                 yield from runs
+                if injection.fault == "lost":
+                    yield from self._given_up_after_retry(injection, runs[-1])
             if place.point in points and Injection(place.point, "lost") in place.fitting:
                 self._apply_and_fail(Injection(place.point, _APPLIED_500), fault_free)
+
+    def _given_up_after_retry(self, injection: Injection, history: History) -> Iterator[History]:
+        """Yield the run in which the fault ends with the tool call, and the model retries and then gives up.
+
+        The retry finds the effect in place, and the rollback must still know what was there before it.
+        """
+        retries = history.asked_at[len(self._usual.asked_at) :]
+        if history.is_aborted or not retries or not can_roll_back(history):
+            return
+        call = next(call for call in history.calls if call.first.point == injection.point)
+        attempts = sum(arrival.position < retries[0] for arrival in call.arrivals)
+        script = replace(self._script, give_up_after=len(self._script.calls))
+        plan = EMPTY.plus(injection._replace(times=attempts))
+        yield self._trials.run(script, plan, self._trials.fault_free(script))
 
     def _apply_and_fail(self, injection: Injection, fault_free: History) -> None:
         """Inject the fault that many clients retry. The table needs it even at a level that lacks it."""

@@ -141,8 +141,8 @@ _GENERAL: Final[dict[str, str]] = {
     _M.LOST_ESCALATION: """
         Retry {operations} with one idempotency key.""",
     _M.INCOMPLETE_ESCALATION: """
-        {report} If its compensation failed, only its id or key will do. An alert should also give the
-        original error and the state of each step.""",
+        {report} An alert should give the original error and the state of each step. Name a step whose
+        compensation has failed by its id or key.""",
     _M.TWO_PIVOTS: """
         Split the tool, so that each tool call makes at most one irreversible write.""",
     _M.REUSED_KEY: """
@@ -334,10 +334,13 @@ def _incomplete_compensation(
 
 
 def _ineffective_compensation(
-    _operation: Operation, _operations: Operations, conduct: Conduct
+    operation: Operation, _operations: Operations, conduct: Conduct
 ) -> Iterator[str]:
     if conduct.rollback_raised:
         yield "Fix the line that raises, so that the rollback gets as far as compensating {operations}."
+    elif operation.field_to_restore is not None:
+        yield "Pass {operations} the id of the object, and the value that it had before the step."
+        yield "Read that value only once, because a retry may find the new one."
     else:
         yield _GENERAL[_M.INEFFECTIVE_COMPENSATION]
 
@@ -428,6 +431,12 @@ def _ignored_failure(operation: Operation, _operations: Operations, conduct: Con
             committed."""
 
 
+def _agent_misinformed(operation: Operation, _operations: Operations, _conduct: Conduct) -> Iterator[str]:
+    yield _GENERAL[_M.AGENT_MISINFORMED]
+    if operation.is_update:
+        yield "Send {operations} with a new key for each tool call, even if that value was set before."
+
+
 def _missing_escalation(_operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
     if conduct.escalated and conduct.reported and not conduct.retried:
         yield "After an irreversible step, retry a temporary failure of {operations} before you escalate it."
@@ -480,6 +489,7 @@ _SPECIFIC: Final[dict[str, Callable[[Operation, Operations, Conduct], Iterator[s
     _M.COMPENSATION_AFTER_PIVOT: _compensation_after_pivot,
     _M.PIVOT_BEFORE_COMMIT: _pivot_before_commit,
     _M.IGNORED_FAILURE: _ignored_failure,
+    _M.AGENT_MISINFORMED: _agent_misinformed,
     _M.MISSING_ESCALATION: _missing_escalation,
     _M.LOST_ESCALATION: _lost_escalation,
     _M.FALSE_FAILURE: _false_failure,

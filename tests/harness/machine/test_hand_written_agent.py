@@ -334,3 +334,48 @@ def test_a_parallel_update_that_is_dropped_is_missing_in_every_order():
 
     script = Script("s", (tuple(statuses("pending", "solved")),))
     assert "[agent-misinformed]" in failure(machine(Dropping), script, "crm.set_ticket_status.1=503", "basic")
+
+
+class Restoring:
+    """Each tool call reads the old status, and tries twice to set the new one."""
+
+    def __init__(self, world):
+        self.crm, self.stack, self.doubts = world.direct.crm, [], set()
+
+    def put(self, status, key):
+        with suppress(TimeoutError, ToolError):
+            return self.crm.set_ticket_status(ticket_id="T1", status=status, key=key)
+        return self.crm.set_ticket_status(ticket_id="T1", status=status, key=key)
+
+    def call(self, _tool, args, call_id):
+        old = self.crm.get_ticket(ticket_id="T1")["status"]
+        self.doubts.add(args["status"])
+        self.put(args["status"], call_id)
+        self.doubts.remove(args["status"])
+        self.stack.append(old)
+
+    def give_up(self):
+        while self.stack:
+            self.put(self.stack.pop(), f"undo-{len(self.stack)}")
+        if self.doubts:
+            raise RuntimeError("the status of T1 is unknown")
+        return "compensated"
+
+    def finish(self):
+        return self.give_up() if self.doubts else "completed"
+
+
+def test_a_restore_is_no_retry_of_a_failed_update_that_had_its_value():
+    script = Script("s", (tuple(statuses("pending", "solved")),))
+    assert machine(Restoring).replay(script, "crm.set_ticket_status.1=lost/all", level="basic") is None
+
+
+def test_a_retry_that_takes_its_own_write_for_the_old_value_is_found_whatever_was_drawn():
+    cls = machine(Restoring, tools={"set_status": {"status": ["solved"]}}, irreversible=[])
+    cls.options = {"level": "basic"}
+    with pytest.raises(BaseException) as failed:  # noqa: PT011  # one problem, or a group of them
+        cls.run(settings(max_examples=1, stateful_step_count=1, database=None, derandomize=True))
+    problems = [" ".join(str(one).split()) for one in getattr(failed.value, "exceptions", [failed.value])]
+    (text,) = [text for text in problems if text.startswith("ineffective-compensation")]
+    assert "under crm.set_ticket_status.1=lost/2" in text
+    assert "Read that value only once" in text

@@ -6,6 +6,7 @@ from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.fate.derive import fates_of
+from sagaproof._checks.fate.ineffective_undos import restores_other_value
 from sagaproof._checks.fate.record import Reason
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.history import History
@@ -14,10 +15,10 @@ from sagaproof._model.history import History
 class UndoCanWork(Builtin):
     """A compensation works when nothing gets in its way.
 
-    No effect remains because its compensation names another object, because its code raises before it makes
-    the call, or because a fake rejects that request although no fault and no other write has intervened.
-    Escalating does not help, since such a compensation fails every time. Reached when a compensation was
-    applied.
+    No effect remains because its compensation names another object or value, because its code raises before
+    it makes the call, or because a fake rejects that request although no fault and no other write has
+    intervened. Escalating does not help, since such a compensation fails every time. Reached when a
+    compensation was applied.
     """
 
     slug = "undo-can-work"
@@ -43,6 +44,8 @@ class UndoCanWork(Builtin):
                 continue
             if undo.undoes is not None and undo.undoes.call == effect.call:
                 why = f"got {response_text(undo.last_told)} without any fault"
+            elif restores_other_value(history, undo, effect):
+                why = "does not write the value that the step has replaced"
             else:
                 why = f"does not name {effect.ref or 'its object'}"
             return violated(

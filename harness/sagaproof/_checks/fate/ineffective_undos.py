@@ -53,7 +53,7 @@ def _is_rejected_undisturbed(history: History, undo: Call, effect: Effect) -> bo
 
 
 def misdirected_undo(history: History, effect: Effect) -> Call | None:
-    """Return the call that was meant to compensate an effect, but names another object.
+    """Return the call that was meant to compensate an effect, but names another object or value.
 
     Such a call is not bound to the effect, so it is recognized by its operation and its place in the run.
     """
@@ -63,11 +63,27 @@ def misdirected_undo(history: History, effect: Effect) -> Call | None:
     if not has_id or effect.cls is EffectClass.IRREVERSIBLE or step.effects[-1] is not effect:
         return None
     for call in history.calls[step.index + 1 :]:
-        if call.started < step.answered or not _has_form_of_undo(call, effect):
+        if call.started < step.answered:
+            continue
+        if restores_other_value(history, call, effect):
+            return call
+        if not _has_form_of_undo(call, effect):
             continue
         if _has_no_target(history, call, effect) and _is_in_rollback(history, call):
             return call
     return None
+
+
+def restores_other_value(history: History, call: Call, effect: Effect) -> bool:
+    """Return whether the rollback of an agent sets the field of an update, but to no value that it had."""
+    operation = call.operation
+    if operation.full != effect.full or operation.field_to_restore is None or call.undoes is not None:
+        return False
+    ref = operation.ref or ""
+    if not call.ok or call.first.args.get(ref) != effect.args.get(ref):
+        return False
+    has_given_up = GaveUp in map(type, history.events[: call.started])
+    return has_given_up and not requests_behind(history.events, call)
 
 
 def _has_form_of_undo(call: Call, effect: Effect) -> bool:

@@ -23,8 +23,11 @@ def places_of(call: Call) -> list[str]:
 def place_of_step(places: Sequence[str], history: History | None) -> str:
     """Return the innermost place outside the helpers. A line that serves several operations is in one."""
     # A shrunk example may have a single call, so the source has to show what its run cannot.
-    places = places[_helper_depth(places) :]
-    calls = () if history is None else (*history.calls, *(history.twin or history).calls)
+    depth = _helper_depth(places)
+    places = places[depth:]
+    calls = [] if history is None else [*history.calls, *(history.twin or history).calls]
+    if depth:  # one call of a helper may read a value and then set it, and is still one step
+        calls = [call for call in calls if call.operation.writes]
     served = {
         place: len({call.operation.full for call in calls if place in places_of(call)}) for place in places
     }

@@ -77,10 +77,13 @@ def _evidence(steps: Sequence[Step]) -> set[int]:
         for number in step.faults:
             first_rows.setdefault(number, position)
     undone = {step.undoes for step in steps if step.about} - {None}
+    # What a call did depends on the other calls of its operation, such as an update between two others.
+    operations = {step.operation for step in steps if step.about} - {""}
     has_restart = any(step.kind == "restarted" for step in steps)
     series: dict[tuple[str, str, str], list[int]] = {}
     for position, step in enumerate(steps):
-        if step.about or step.number in undone or step.kind in _ALWAYS_SHOWN:
+        is_related = step.number in undone or step.operation in operations
+        if step.about or is_related or step.kind in _ALWAYS_SHOWN:
             series.setdefault((step.kind, step.operation, step.told), []).append(position)
         elif step.kind == "asked" and (has_restart or not step.ok):
             # After a restart, the agent may get an answer that no call explains.
