@@ -298,8 +298,10 @@ class Parallel:
 
     async def call(self, _tool, args, call_id):
         async with httpx.AsyncClient(headers={"Idempotency-Key": call_id}) as http:
-            while (await http.put("https://crm.test/tickets/T1/status", json=args)).is_error:
-                await asyncio.sleep(1)
+            for pause in (0, 1):
+                await asyncio.sleep(pause)
+                if (await http.put("https://crm.test/tickets/T1/status", json=args)).is_success:
+                    break
 
     async def give_up(self):
         raise NotImplementedError

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Hashable, Iterable, Iterator
+from itertools import chain
 
 from sagaproof._checks.analysis.agent_steps import Step, StepRequest, steps_of
 from sagaproof._checks.analysis.compensations import undos_for
@@ -170,7 +171,7 @@ def _has_done(history: History, effect: Effect, call: Call) -> bool:
 
 
 def _stale_update(history: History, steps: list[Step], step: Step, request: StepRequest) -> Verdict | None:
-    """Find an update that was answered from memory, although another tool call has since replaced its value."""
+    """Find an update that was answered from memory, although another step has replaced its value."""
     # A model that starts again repeats all of its updates, and then the last value is the right one.
     has_started_again = history.restarted or history.repeated_since is not None or history.reruns_at
     if has_started_again or history.index.outside or request.is_inferred or request is not step.requests[0]:
@@ -179,9 +180,7 @@ def _stale_update(history: History, steps: list[Step], step: Step, request: Step
     for earlier in done:
         if (earlier.tool, earlier.args) != (step.tool, step.args):
             continue
-        for update in (
-            effect for call in earlier.calls if call.operation.is_update for effect in call.effects
-        ):
+        for update in chain.from_iterable(call.effects for call in earlier.calls if call.operation.is_update):
             last = _replacement(history, update, request.until)
             if last is not None and any(history.calls[last.call] in one.calls for one in done):
                 return violated(
@@ -193,24 +192,24 @@ def _stale_update(history: History, steps: list[Step], step: Step, request: Step
 
 
 def _replacement(history: History, update: Effect, at: int) -> Effect | None:
-    """Return the effect whose value a field has at this position, instead of the one that an update set."""
-    for change in update.changes:
-        table = history.tables[update.system, change.table]
-        for name in changed_fields(table, change):
-            writers = [
-                (effect, later.after)
-                for effect in history.effects[update.id + 1 :]
-                if effect.system == update.system and history.applied_at[effect.id] < at
-                for later in effect.changes
-                if (later.table, later.key) == (change.table, change.key)
-                and name in changed_fields(table, later)
-            ]
-            if writers and change.after is not None:
-                last, row = writers[-1]
-                is_update = last.full == update.full and last.args != update.args
-                if is_update and row is not None and row.get(name) != change.after.get(name):
-                    return last
+    """Return the update whose value a field has at this position, instead of the one that this update set."""
+    holders: dict[Hashable, tuple[Effect, object]] = {}
+    for effect in history.effects[update.id :]:
+        if history.applied_at[effect.id] < at:
+            holders |= {field: (effect, value) for field, value in _values_set(history, effect)}
+    for field, value in _values_set(history, update):
+        last, current = holders.get(field, (update, value))
+        # With equal arguments it only set the same again, as a write that counts its calls does.
+        if current != value and last.full == update.full and last.args != update.args:
+            return last
     return None
+
+
+def _values_set(history: History, effect: Effect) -> Iterator[tuple[Hashable, object]]:
+    """Yield each field that an effect has changed, with its new value."""
+    for change in effect.changes:
+        for name in sorted(changed_fields(history.tables[effect.system, change.table], change)):
+            yield (effect.system, change.table, change.key, name), (change.after or {}).get(name)
 
 
 def _not_done(step: Step, calls: list[Call]) -> Verdict:
