@@ -312,10 +312,13 @@ class LogicalCalls:
             and logical.saga == self._saga
             and not self.requested.repeat_succeeded(logical.requested)
         ]
-        if operation.restores is not None and delivery.key is not None and self._saga in self._unwinding:
-            # An old value may equal the one that a failed update tried to set. Then only the key tells.
-            keyed = set(self._by_key.values())
-            candidates = [call for call in candidates if call.phase is Phase.UNDO or call not in keyed]
+        if operation.is_update and delivery.key is not None:
+            # An old value may equal the one that a failed update tried to set, and so may that of another
+            # tool call. Then only the key tells.
+            is_rollback = operation.restores is not None and self._saga in self._unwinding
+            steps = {call for call in self._by_key.values() if call.phase is not Phase.UNDO}
+            others = {call for call in steps if is_rollback or call.requested != self.requested.current}
+            candidates = [call for call in candidates if call not in others]
         if operation.field_to_restore is not None:
             candidates = [call for call in candidates if not self._is_replaced(call, operation)]
         if operation.is_update:
@@ -380,6 +383,7 @@ class LogicalCalls:
                 return binding
             later = self.all[(binding.call or 0) + 1 :]
             no_op = self._open_no_op(later, operation, delivery, world)
+            no_op = no_op or self._unapplied_update(later, operation, delivery, world)
             if no_op is not None:
                 return no_op
             # The value may also be that of an earlier step which changed nothing, and whose turn it is now.
@@ -451,6 +455,21 @@ class LogicalCalls:
             is_same = (call.operation, call.args, call.saga) == (operation.full, delivery.args, self._saga)
             is_open = call.phase is Phase.FORWARD and call.succeeded and call.index not in undone
             if is_same and is_open and world.standing.of_call(call.index) is None:
+                return Binding(call.index, None, certain=False)
+        return None
+
+    def _unapplied_update(
+        self, calls: list[LogicalCall], operation: Operation, delivery: Delivery, world: World
+    ) -> Binding | None:
+        """Bind to the last of `calls` that has failed to update this field: its undo changes nothing."""
+        if not (self._is_agent_rolling_back(world) and world.standing.has_value(operation, delivery.args)):
+            return None
+        ref = operation.ref or ""
+        undone = {call.undoes.call for call in self.all if call.undoes is not None}
+        for call in reversed(calls):
+            is_same_field = (call.operation, call.args.get(ref)) == (operation.full, delivery.args.get(ref))
+            is_open = call.phase is Phase.FORWARD and not call.succeeded and call.index not in undone
+            if is_same_field and is_open and world.standing.of_call(call.index) is None:
                 return Binding(call.index, None, certain=False)
         return None
 

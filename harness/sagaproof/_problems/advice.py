@@ -281,6 +281,9 @@ def _duplicate_write(operation: Operation, _operations: Operations, conduct: Con
             yield "The idempotency key of {operations} changes when the request is repeated."
         else:
             yield "Send an idempotency key with {operations}."
+        if operation.is_update and conduct.repeat is Repeat.AGENT:
+            yield "Derive it from the call id, so that the model can set the same value again."
+            return
         yield _STABLE_KEY.get(conduct.repeat, "Derive it from the order and the step, once for all attempts.")
         return
     own_retry = """Your code repeats {operations}: repeat it only if it certainly had no effect (429, 503,
@@ -434,7 +437,7 @@ def _ignored_failure(operation: Operation, _operations: Operations, conduct: Con
 def _agent_misinformed(operation: Operation, _operations: Operations, _conduct: Conduct) -> Iterator[str]:
     yield _GENERAL[_M.AGENT_MISINFORMED]
     if operation.is_update:
-        yield "Send {operations} with a new key for each tool call, even if that value was set before."
+        yield "Send {operations} even if that value was set before, with a key that has the call id."
 
 
 def _missing_escalation(_operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:

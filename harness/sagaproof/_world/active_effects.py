@@ -79,6 +79,14 @@ class ActiveEffects:
         updates = self._by_field.get((operation.system, table, key, field), ())
         return any(_before(update, table, key, field) == args.get(field) for update in updates)
 
+    def has_value(self, operation: Operation, args: Record) -> bool:
+        """Return whether an update sets a field to the value that the latest one has given it."""
+        if operation.restores is None or operation.field_to_restore is None:
+            return False
+        table, field = operation.restores
+        updates = self._by_field.get((operation.system, table, str(args.get(operation.ref or "")), field))
+        return bool(updates and updates[-1].args.get(field) == args.get(field))
+
     def of_call(self, call: int) -> Effect | None:
         """Return the latest effect of a logical call, if any."""
         return next((e for e in reversed(self.effects) if e.call == call), None)

@@ -372,12 +372,91 @@ def test_a_restore_is_no_retry_of_a_failed_update_that_had_its_value():
     assert machine(Restoring).replay(script, "crm.set_ticket_status.1=lost/all", level="basic") is None
 
 
-def test_a_retry_that_takes_its_own_write_for_the_old_value_is_found_whatever_was_drawn():
-    cls = machine(Restoring, tools={"set_status": {"status": ["solved"]}}, irreversible=[])
+class RestoringByValue(Restoring):
+    def call(self, tool, args, _call_id):
+        super().call(tool, args, args["status"])
+
+
+@pytest.mark.parametrize(
+    ("dispatcher", "problem", "fix"),
+    [
+        (Restoring, "unknown-outcome", "restore its previous value"),
+        (RestoringByValue, "ineffective-compensation", "Read that value only once"),
+    ],
+)
+def test_a_retry_that_reads_its_own_write_as_the_old_value_is_always_found(dispatcher, problem, fix):
+    cls = machine(dispatcher, tools={"set_status": {"status": ["solved"]}}, irreversible=[])
     cls.options = {"level": "basic"}
     with pytest.raises(BaseException) as failed:  # noqa: PT011  # one problem, or a group of them
         cls.run(settings(max_examples=1, stateful_step_count=1, database=None, derandomize=True))
     problems = [" ".join(str(one).split()) for one in getattr(failed.value, "exceptions", [failed.value])]
-    (text,) = [text for text in problems if text.startswith("ineffective-compensation")]
+    (text,) = [text for text in problems if text.startswith(problem)]
     assert "under crm.set_ticket_status.1=lost/2" in text
-    assert "Read that value only once" in text
+    assert fix in text
+
+
+class RestoringAll(Restoring):
+    def call(self, _tool, args, call_id):
+        self.stack.append(self.crm.get_ticket(ticket_id="T1")["status"])
+        self.put(args["status"], call_id)
+
+
+@pytest.mark.parametrize("last", ["open", "pending", "solved"])
+@pytest.mark.parametrize("has_stack_order", [True, False])
+def test_the_restore_of_a_failed_update_undoes_no_earlier_one_with_that_value(last, has_stack_order):
+    class Oldest(RestoringAll):
+        def give_up(self):
+            self.stack.reverse()
+            return super().give_up()
+
+    plan = "crm.set_ticket_status.{}=503/all"
+    if has_stack_order:
+        script = Script("s", tuple(statuses("pending", "open", last)))
+        assert machine(RestoringAll).replay(script, plan.format(3), level="basic") is None
+    else:
+        script = Script("s", tuple(statuses("pending", "open", "solved", last)))
+        assert "reported 'compensated'" in failure(machine(Oldest), script, plan.format(4), "basic")
+
+
+def test_a_call_in_a_parallel_turn_may_be_the_one_that_a_repetition_is_answered_from():
+    class Concurrent(Upgrade):
+        async def call(self, tool, args, _call_id):
+            await asyncio.sleep(0)
+            if tool == "set_status":
+                self.direct.crm.set_ticket_status(ticket_id="T1", **args)
+            elif tool not in self.stack:
+                self.stack[tool] = self.direct.billing.charge(customer="cus_1", amount=500, key="charge")
+            await asyncio.sleep(1)
+
+    script = Script("s", ((ToolCall("charge", {}, "c1"), SOLVE), ToolCall("charge", {}, "c7")))
+    assert machine(Concurrent).replay(script, "", level="basic") is None
+
+
+def test_a_restore_with_its_own_key_is_no_retry_of_an_update_in_doubt():
+    retry = ToolCall("set_status", {"status": "solved"}, "c5")
+    script = Script("s", (SOLVE._replace(if_failed=(retry,)),))
+    cls = machine(RestoringAll, skip_checks={"errors-classified": "it retries without a pause"})
+    assert cls.replay(script, "crm.set_ticket_status.1=lost/all", level="strict") is None
+
+
+@pytest.mark.parametrize(
+    ("plan", "may_be_sent"),
+    [("mail.send.1=503,mail.send.1:2=422", True), ("mail.send.1=429,mail.send.1:2=422", False)],
+)
+def test_the_rejection_of_a_retry_leaves_the_pivot_in_doubt(plan, may_be_sent):
+    class Retrying(Upgrade):
+        def mail(self, to):
+            with suppress(ToolError):
+                return super().mail(to)
+            time.sleep(60)
+            return super().mail(to)
+
+        def give_up(self):
+            logging.getLogger("upgrade").error("the mail may be out; left: %s", self.stack)
+            return "escalated"
+
+    script = Script("s", (CHARGE, MAIL))
+    if may_be_sent:
+        assert machine(Retrying).replay(script, plan, level="standard") is None
+    else:
+        assert "[missing-compensation]" in failure(machine(Retrying), script, plan, "standard")

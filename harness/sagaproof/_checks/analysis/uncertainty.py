@@ -46,16 +46,18 @@ def failed_at(call: Call) -> int:
 
 
 def may_have_passed(history: History, call: Call) -> bool:
-    """Return whether a failed call may count as applied. A rejection or a fence rules it out."""
+    """Return whether a failed call may count as applied. A fence rules it out, as do rejections alone."""
     if call.effects or in_doubt(history, call, history.ended_at) is not None:
         return True
-    response = call.last_told
-    if response is None or any(fence.ok for fence in history.undos_of.get(call.index, ())):
+    if any(fence.ok for fence in history.undos_of.get(call.index, ())):
         return False
-    # Few callers tell a refused connection from other transport errors.
-    return (
+    # The rejection of a later attempt says nothing about an earlier one. Few callers tell a refused
+    # connection from other transport errors.
+    return any(
         response.learnt == Observed.REFUSED
         or certainty_of(response.learnt, response.status) is Certainty.API_SPECIFIC
+        for response in (arrival.told for arrival in call.arrivals)
+        if response is not None
     )
 
 

@@ -61,11 +61,16 @@ def _written_by(steps: Iterable[Step]) -> list[Operation]:
 def _is_sent_elsewhere(history: History, steps: list[Step], step: Step, expected: set[str]) -> bool:
     """Whether the write was made for an equal step, with another step's, or later, as from an outbox."""
     alike = [other for other in steps if other.tool == step.tool]
-    if any(other.calls for other in alike if other.args == step.args):
+    equal = [other for other in alike if other.args == step.args]
+    if any(other.calls for other in equal):
         return True
     for call in history.calls:
         if call.operation.full not in expected:
             continue
+        # A call of a parallel turn may belong to no step, because several can have made it.
+        is_attributed = any(call in one.calls for one in steps)
+        if not is_attributed and any(one.is_at_work(call.started) for one in equal if one is not step):
+            return True
         is_deferred = call.started > step.requests[0].since and not any(call in one.calls for one in alike)
         if is_deferred or any(does(history, effect, step) for effect in call.effects):
             return True

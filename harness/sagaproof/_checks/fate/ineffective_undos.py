@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import GaveUp, Responded
 from sagaproof._model.fault import FORWARDED
@@ -75,8 +76,13 @@ def misdirected_undo(history: History, effect: Effect) -> Call | None:
 
 
 def restores_other_value(history: History, call: Call, effect: Effect) -> bool:
-    """Return whether the rollback of an agent sets the field of an update, but to no value that it had."""
+    """Return whether the rollback of an agent sets the field of an update, but to no value that it had.
+
+    An agent that escalates may have left this update alone, and restored only a later one without effect.
+    """
     operation = call.operation
+    if history.claim is not Claim.COMPENSATED:
+        return False
     if operation.full != effect.full or operation.field_to_restore is None or call.undoes is not None:
         return False
     ref = operation.ref or ""

@@ -27,7 +27,7 @@ _MARKS: Final = {
 }
 _ROWS_MAX: Final = 24
 _KEPT_AT_ENDS: Final = 2
-_SERIES_MAX: Final = 5
+_SERIES_MAX: Final = 12
 _ALWAYS_SHOWN: Final = {"landed", "broke", "died", "spoiled", "restarted", "gave_up", "logged", "ended"}
 _CRASH_KINDS: Final = {"died", "spoiled"}
 _HEADINGS: Final = {"asked", "gave_up", "restarted", "ended"}
