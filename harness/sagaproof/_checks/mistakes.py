@@ -90,7 +90,7 @@ _ENTRIES: Final[dict[str, _Entry]] = {
     mistake: _Entry(impact, title)
     for mistake, impact, title in (
         (_M.NO_ROLLBACK, _EFFECT, "the model may give up, and nothing is undone"),
-        (_M.INEFFECTIVE_COMPENSATION, _EFFECT, "the compensation of {} never works: wrong id or request"),
+        (_M.INEFFECTIVE_COMPENSATION, _EFFECT, "the compensation of {} cannot work: wrong id, value or call"),
         (_M.SILENT_COMPENSATION_FAILURE, _EFFECT, "the compensation of {} can fail unnoticed"),
         (_M.COMPENSATION_AFTER_PIVOT, _EFFECT, "{} is irreversible, but the saga compensates after it"),
         (_M.WRONG_ORDER, _REPORT, "{} is compensated before a later step"),

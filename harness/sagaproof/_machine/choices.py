@@ -23,7 +23,7 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import ALL
 from sagaproof._model.point import Phase
 from sagaproof._model.result_paths import scalars_of, value_at
-from sagaproof._model.script import Answer
+from sagaproof._model.script import Answer, ToolCall
 from sagaproof._words import is_id
 
 Call = tuple[str, Mapping[str, Any]]
@@ -78,6 +78,13 @@ class Choices:
         if tools is None:
             tool = self.next_call_towards(tool, run)[0]
         return tool, _varied(draw, self.vocabulary.tools[tool], self._plausible(tool, run), run)
+
+    def with_other_value(self, call: ToolCall, name: str, run: LiveRun) -> dict[str, Any] | None:
+        """Return the arguments of a call with the next most plausible value for one, if there is any."""
+        for value in _values(name, self.vocabulary.tools[call.tool][name], run):
+            if value != call.args.get(name):
+                return self.with_references((call.tool, {**call.args, name: value}), run)
+        return None
 
     def parallel_call(self, draw: Draw, run: LiveRun) -> Call:
         """Draw one of the calls of a turn. Those that work conflict most, so they are preferred."""

@@ -3,7 +3,7 @@
 Chance may miss a compensation, or reach it many times without failing it. `unwind_after_each_tool` unwinds
 stacks of growing depth and fails their calls, `reach_compensations` gives up after each operation that still
 was not compensated, `fail_each_tool` fails the commits and the result of each write tool, and `fill_matrix`
-gives each operation the core faults that it has missed.
+gives each operation the core faults that it has missed. `set_values_again` needs no fault.
 `promote` goes further, and runs whole scripts under every single fault.
 """
 
@@ -214,6 +214,27 @@ def _has_pivot(history: History) -> bool:
         effect.cls is EffectClass.IRREVERSIBLE and not history.operations[effect.full].escalates
         for effect in history.effects
     )
+
+
+def set_values_again(session: Session) -> Iterator[Violation]:
+    """Let each tool that updates an object set a value, then another, and then the first one again.
+
+    An agent that recognizes a repetition by its arguments skips the third call, which chance rarely makes.
+    """
+    for tool, arguments in session.updating_tools.items():
+        for name in arguments:
+            run = session.start_run()
+            first = call_towards(session, run, tool)
+            other = None if first is None else session.choices.with_other_value(first, name, run)
+            if first is None or other is None:
+                session.abandon_run()
+                continue
+            for args in (other, first.args):
+                if not run.progress.failed and run.can_call(tool) and run.reach(tool):
+                    run.take_turn(run.draft.new_call(tool, dict(args)))
+            run.end(gives_up=run.progress.failed)
+            if (violation := session.count_systematic(session.end_run())) is not None:
+                yield violation
 
 
 def reach_compensations(session: Session) -> Iterator[Violation]:

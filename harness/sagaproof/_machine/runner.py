@@ -24,6 +24,7 @@ from sagaproof._machine.explore_new_scripts import (
     fill_matrix,
     promote,
     reach_compensations,
+    set_values_again,
     unwind_after_each_tool,
 )
 from sagaproof._machine.profiles import is_saved_only
@@ -207,13 +208,15 @@ class _Search:
         # Each is a generator, which makes its runs only when those before it are exhausted.
         searches: list[Iterator[Violation]] = []
         gives_up = getattr(self._machine, "give_up", None) is not None
+        repeats = getattr(self._machine, "repeat_call", None) is not None
         # A machine with a rule of its own decides how tools are called.
         calls_any_tool = self._machine.call_tool is AgentRules.call_tool
         # The table comes first, because its scripts are the shortest, and a user may interrupt the search.
         if calls_any_tool and not session.tools:
             retries = getattr(self._machine, "retry_failed_call", None) is not None
-            repeats = getattr(self._machine, "repeat_call", None) is not None
             searches.append(tabulate_tools(session, retries=retries, repeats=repeats))
+        if repeats and getattr(self._machine, "call_with_other_arguments", None) is not None:
+            searches.append(set_values_again(session))
         if calls_any_tool:
             searches.append(unwind_after_each_tool(session, gives_up=gives_up))
         if gives_up:

@@ -81,7 +81,8 @@ class Session:
         promoted: The scripts that were the first to reach a cell of the fault matrix.
         unmodelled: The requests that a dialect lacks. Their runs are neither judged nor counted.
         tools: The answers about each tool that has had an effect in its systematic run.
-        table_runs: The runs behind those answers. They are made once, and judged at each level.
+        updating_tools: Those of them that update an object, with the arguments that may hold the new value.
+        table_runs: The runs behind the answers. They are made once, and judged at each level.
         has_judged_table: Whether this level has judged them.
         unjudged: Further runs behind those answers, whose faults belong to a higher level than the first.
         notices: Where the search stopped, and the compensations that never ran. None fails the machine.
@@ -101,6 +102,7 @@ class Session:
             application_calls=vocabulary.routes.application_calls,
         )
         self.tools: dict[str, ToolAnswers] = {}
+        self.updating_tools: dict[str, list[str]] = {}
         self.table_runs: list[History] = []
         self.unjudged: list[tuple[Script, Injection]] = []
         self.notices: list[Notice] = []
@@ -301,8 +303,13 @@ class Session:
         """Return the answers about each write tool, also those that the systematic runs could not call."""
         vocabulary, tables = self.vocabulary, self.tables
         names = dict.fromkeys([*self.tools, *tables.write_tools, *vocabulary.excluded_writes])
+        # Shrunk examples are not counted, but they are shown, and the table must not contradict them.
+        shown = Tables(application_calls=tables.application_calls)
+        for trial in self.found.values():
+            shown.count_trial(trial, {})
+        exercised = tables.tools_with_effect | shown.tools_with_effect
         return tuple(
-            self.tools.get(name) or ToolAnswers(name, is_exercised=name in tables.tools_with_effect)
+            self.tools.get(name) or ToolAnswers(name, is_exercised=name in exercised)
             for name in sorted(names)
         )
 

@@ -9,6 +9,7 @@ from typing import Final
 
 from sagaproof._checks.analysis.agent_steps import can_roll_back, said_to_model
 from sagaproof._checks.analysis.escalation_cause import names_timeout
+from sagaproof._machine.arguments import Signature
 from sagaproof._machine.explore_new_scripts import call_towards, first_and_last, had_effect
 from sagaproof._machine.session import Session, Violation
 from sagaproof._machine.tool_action import ToolAction
@@ -19,7 +20,7 @@ from sagaproof._model.history import History
 from sagaproof._model.mentions import words_of
 from sagaproof._model.plan import EMPTY, Injection
 from sagaproof._model.point import Phase
-from sagaproof._model.script import IfFailed, Script, calls_of
+from sagaproof._model.script import IfFailed, Script, ToolCall, calls_of
 from sagaproof._search.campaign import ToolAnswers
 from sagaproof._search.retries import is_retried, longer_plans
 
@@ -44,14 +45,25 @@ def tabulate_tools(session: Session, *, retries: bool, repeats: bool) -> Iterato
         can_call_again = run.can_call(tool)
         run.end(gives_up=run.progress.failed)
         usual = session.end_run().history
-        if not has_effect or usual.is_aborted:
+        if call is None or not has_effect or usual.is_aborted:
             continue
+        if arguments := _new_values(call, usual, vocabulary.tools[tool]):
+            session.updating_tools[tool] = arguments
         table = _Table(session, tool, usual, retries=retries and can_call_again)
         for history in chain(table.with_faults(), table.repeated() if repeats and can_call_again else ()):
             session.table_runs.append(history)
             if (violation := session.judge_promoted(history)) is not None:
                 yield violation
         session.tools[tool] = table.answers()
+
+
+def _new_values(call: ToolCall, usual: History, signature: Signature) -> list[str]:
+    """If the last tool call of a run updates an object, return its arguments that do not name that object."""
+    updates = [one for one in usual.calls if one.started > usual.asked_at[-1] and one.operation.is_update]
+    if not updates:
+        return []
+    objects = {str(update.first.args.get(update.operation.ref or "")) for update in updates}
+    return [name for name, value in call.args.items() if name in signature and str(value) not in objects]
 
 
 def judge_table_runs(session: Session) -> Iterator[Violation]:

@@ -102,7 +102,8 @@ def select_for_plan(
     if not explored:
         raise UsageError(
             f"there is no explored test to replay {plan_text!r} in",
-            advice="Select the test that the plan was printed for; it is decorated with @explore.",
+            advice="Select the test that the plan was printed for; it is decorated with @explore. "
+            "A machine's plan also needs the tool calls: pass both to its replay(script, plan).",
         )
     systems = [systems_of_test(exploration_of(getattr(item, "obj", None)), options) for item in explored]
     late = deferred_operations(plan, {name: one for some in systems for name, one in some.items()})

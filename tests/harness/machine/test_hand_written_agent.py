@@ -281,6 +281,17 @@ def test_an_update_is_not_done_because_it_was_done_before_another(dispatcher):
     assert cls.replay(Script("s", tuple(statuses("pending", "pending", "solved"))), "", level="basic") is None
 
 
+@pytest.mark.parametrize("dispatcher", [Remembering, KeyedByValue])
+def test_a_value_is_set_again_after_another_whatever_was_drawn(dispatcher):
+    tools = {"set_status": {"status": ["pending", "solved"]}}
+    cls = machine(dispatcher, tools=tools, irreversible=[], options={"level": "basic"})
+    with pytest.raises(BaseException) as failed:  # noqa: PT011  # one problem, or a group of them
+        cls.run(settings(max_examples=1, stateful_step_count=1, database=None, derandomize=True))
+    problems = [" ".join(str(one).split()) for one in getattr(failed.value, "exceptions", [failed.value])]
+    (text,) = [text for text in problems if text.startswith("agent-misinformed")]
+    assert "its value was not set again" in text
+
+
 def test_an_update_that_is_sent_again_after_another_is_done():
     class Sending(Upgrade):
         def call(self, _tool, args, _call_id):
