@@ -10,8 +10,10 @@ from itertools import product
 import httpx
 import pytest
 from hypothesis import settings
+from hypothesis.stateful import initialize
 
 from sagaproof import AgentMachine, Script, ToolCall, ToolError
+from sagaproof._api.machine_results import RESULTS
 from sagaproof.machine import IfFailed
 
 CHARGE = ToolCall("charge", {"amount": 4900}, "c1")
@@ -471,3 +473,23 @@ def test_the_rejection_of_a_retry_leaves_the_pivot_in_doubt(plan, may_be_sent):
         assert machine(Retrying).replay(script, plan, level="standard") is None
     else:
         assert "[missing-compensation]" in failure(machine(Retrying), script, plan, "standard")
+
+
+def test_a_tool_that_has_an_effect_only_in_the_shrunk_example_is_exercised():
+    class Refunding(Upgrade):
+        def give_up(self):
+            self.stack.pop("mail", None)
+            return super().give_up()
+
+    @initialize()
+    def begin(self):
+        self.call("charge", amount=4900)
+        # No effect of a parallel turn is counted for its tool, and shrinking drops the second call.
+        self.call_in_parallel(("mail", MAIL.args), ("set_priority", {"priority": "low"}))
+        self.give_up()
+
+    cls = machine(Refunding, begin=begin, call_after_end=None, options={"level": "basic", "fail_fast": True})
+    with pytest.raises(AssertionError, match="compensation-after-pivot"):
+        cls.run(settings(max_examples=1, stateful_step_count=1, database=None, derandomize=True))
+    tools = RESULTS.pop().campaign("machine").sample.tools
+    assert {tool.name for tool in tools if tool.is_exercised} == {"charge", "mail"}

@@ -82,9 +82,11 @@ def _evidence(steps: Sequence[Step]) -> set[int]:
     has_restart = any(step.kind == "restarted" for step in steps)
     series: dict[tuple[str, str, str], list[int]] = {}
     for position, step in enumerate(steps):
-        is_related = step.number in undone or step.operation in operations
-        if step.about or is_related or step.kind in _ALWAYS_SHOWN:
+        if step.about or step.number in undone or step.kind in _ALWAYS_SHOWN:
             series.setdefault((step.kind, step.operation, step.told), []).append(position)
+        elif step.operation in operations:
+            # These are a series of their own, so that a loop does not displace the calls at fault.
+            series.setdefault(("related", step.operation, step.told), []).append(position)
         elif step.kind == "asked" and (has_restart or not step.ok):
             # After a restart, the agent may get an answer that no call explains.
             series.setdefault((step.kind, "", ""), []).append(position)
