@@ -24,7 +24,11 @@ _CALLERS_MAX: Final = 8
 _PLACES_MAX: Final = 4096
 _LOOP_WAITS: Final = frozenset({"asyncio.locks", "asyncio.queues", "asyncio.tasks"})
 _FOREIGN: Final = tuple(
-    {_HERE, *(sysconfig.get_paths()[name] for name in ("purelib", "platlib", "stdlib", "platstdlib"))}
+    {
+        _HERE,
+        *(sysconfig.get_paths()[name] for name in ("purelib", "platlib", "stdlib", "platstdlib")),
+        sysconfig.get_path("scripts") + os.sep,  # the launcher of pytest is at the bottom of every stack
+    }
 )
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import json
 import sys
+import sysconfig
 import threading
 
 import pytest
@@ -100,3 +101,14 @@ def test_one_thread_does_not_enable_garbage_collection_while_another_reads_stack
     first_is_done.set()
     second.join()
     assert (seen, gc.isenabled()) == ([False, False], True)
+
+
+def test_the_script_of_an_installed_command_is_no_call_site():
+    def site_in(file):
+        names = {"__file__": file, "caller_site": caller_site}
+        exec(compile("site = caller_site()", file, "exec"), names)
+        return names["site"]
+
+    scripts = sysconfig.get_path("scripts")
+    assert site_in(f"{scripts}/pytest").startswith(__file__)
+    assert site_in(f"{scripts}_of_shop/order.py").startswith(f"{scripts}_of_shop/order.py:1")
