@@ -12,6 +12,7 @@ import threading
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from io import FileIO
+from os.path import normpath
 from pathlib import Path
 from types import FrameType
 from typing import Any, Final
@@ -131,7 +132,7 @@ def with_slashes(filename: str) -> str:
 def is_foreign(filename: str) -> bool:
     """Whether a source file belongs to the standard library, an installed package or sagaproof itself."""
     # A layered environment, as from `uv run --with` or Nix, has more such folders than sysconfig knows.
-    return filename.startswith((*_FOREIGN, "<")) or "/site-packages/" in with_slashes(filename)
+    return normpath(filename).startswith((*_FOREIGN, "<")) or "/site-packages/" in with_slashes(filename)
 
 
 _is_foreign = lru_cache(maxsize=4096)(is_foreign)

@@ -111,4 +111,5 @@ def test_the_script_of_an_installed_command_is_no_call_site():
 
     scripts = sysconfig.get_path("scripts")
     assert site_in(f"{scripts}/pytest").startswith(__file__)
+    assert site_in(f"/shop/..{scripts}/pytest").startswith(__file__)
     assert site_in(f"{scripts}_of_shop/order.py").startswith(f"{scripts}_of_shop/order.py:1")
