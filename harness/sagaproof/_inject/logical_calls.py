@@ -168,6 +168,12 @@ def _has_tool_just_failed(log: Sequence[Event]) -> bool:
     return any(isinstance(event, ToolReturned) and event.outcome != "ok" for event in turn)
 
 
+def _has_just_given_up(log: Sequence[Event]) -> bool:
+    """Return whether the agent has given up, and has requested no tool since."""
+    decisions = (event for event in reversed(log) if isinstance(event, GaveUp | ToolRequested))
+    return isinstance(next(decisions, None), GaveUp)
+
+
 def _first_attempts_in_flight(log: Sequence[Event]) -> set[int]:
     """Return the calls that still wait for their first result. They have neither succeeded nor failed."""
     waiting: set[int] = set()
@@ -312,13 +318,14 @@ class LogicalCalls:
             and logical.saga == self._saga
             and not self.requested.repeat_succeeded(logical.requested)
         ]
-        if operation.is_update and delivery.key is not None:
-            # An old value may equal the one that a failed update tried to set, and so may that of another
-            # tool call. Then only the key tells.
-            is_rollback = operation.restores is not None and self._saga in self._unwinding
-            steps = {call for call in self._by_key.values() if call.phase is not Phase.UNDO}
-            others = {call for call in steps if is_rollback or call.requested != self.requested.current}
-            candidates = [call for call in candidates if call not in others]
+        if (
+            operation.restores is not None
+            and delivery.key is not None
+            and (self._saga in self._unwinding or _has_just_given_up(world.log))
+        ):
+            # An old value may equal the one that a failed update tried to set. Then only the key tells.
+            keyed = set(self._by_key.values())
+            candidates = [call for call in candidates if call.phase is Phase.UNDO or call not in keyed]
         if operation.field_to_restore is not None:
             candidates = [call for call in candidates if not self._is_replaced(call, operation)]
         if operation.is_update:

@@ -390,22 +390,16 @@ class RestoringByValue(Restoring):
         super().call(tool, args, args["status"])
 
 
-@pytest.mark.parametrize(
-    ("dispatcher", "problem", "fix"),
-    [
-        (Restoring, "unknown-outcome", "restore its previous value"),
-        (RestoringByValue, "ineffective-compensation", "Read that value only once"),
-    ],
-)
-def test_a_retry_that_reads_its_own_write_as_the_old_value_is_always_found(dispatcher, problem, fix):
+@pytest.mark.parametrize("dispatcher", [Restoring, RestoringByValue])
+def test_a_retry_that_reads_its_own_write_as_the_old_value_is_always_found(dispatcher):
     cls = machine(dispatcher, tools={"set_status": {"status": ["solved"]}}, irreversible=[])
     cls.options = {"level": "basic"}
     with pytest.raises(BaseException) as failed:  # noqa: PT011  # one problem, or a group of them
         cls.run(settings(max_examples=1, stateful_step_count=1, database=None, derandomize=True))
     problems = [" ".join(str(one).split()) for one in getattr(failed.value, "exceptions", [failed.value])]
-    (text,) = [text for text in problems if text.startswith(problem)]
+    (text,) = [text for text in problems if text.startswith("ineffective-compensation")]
     assert "under crm.set_ticket_status.1=lost/2" in text
-    assert fix in text
+    assert "Read that value only once" in text
 
 
 class RestoringAll(Restoring):
@@ -493,3 +487,15 @@ def test_a_tool_that_has_an_effect_only_in_the_shrunk_example_is_exercised():
         cls.run(settings(max_examples=1, stateful_step_count=1, database=None, derandomize=True))
     tools = RESULTS.pop().campaign("machine").sample.tools
     assert {tool.name for tool in tools if tool.is_exercised} == {"charge", "mail"}
+
+
+@pytest.mark.parametrize("plan", ["{0}.1=lost/all", "{0}.1=503,{0}.1:2=lost"])
+def test_a_kept_plan_counts_the_models_retry_of_an_update_as_an_attempt(plan):
+    class Keyed(Upgrade):
+        def call(self, _tool, args, call_id):
+            self.direct.crm.set_ticket_status(ticket_id="T1", key=call_id, **args)
+
+    script = Script("s", (SOLVE._replace(if_failed=(SOLVE._replace(call_id="c5"),)),))
+    # A plan that no longer applies raises SkipTest, which must not skip this test.
+    with pytest.raises(Exception, match=r"\[unknown-outcome\]"):
+        machine(Keyed).replay(script, plan.format("crm.set_ticket_status"), level="standard")

@@ -59,6 +59,12 @@ class OneKeyPerIntent(Builtin):
         return HELD if reached else NOT_REACHED
 
 
+def _is_set_anew(history: History, call: Call, before: Arrival, again: Arrival) -> bool:
+    """Return whether another tool call sets a value. The old key could replay a response and set nothing."""
+    is_requested = any(before.position < asked < again.position for asked in history.asked_at)
+    return is_requested and call.operation.is_update
+
+
 def _judge_attempts(history: History, call: Call) -> Verdict | None:
     seen: dict[str, object] = {}
     volatile = volatile_fields(history.tables.values(), call.operation.system)
@@ -67,7 +73,7 @@ def _judge_attempts(history: History, call: Call) -> Verdict | None:
         if number:
             before = call.arrivals[number - 1]
             was_definite = before.told is not None and may_be_definite(before.told)
-            if key == before.called.key or was_definite:
+            if key == before.called.key or was_definite or _is_set_anew(history, call, before, arrival):
                 pass
             elif not _is_shut(history, call.operation.system, before.called.key, arrival.position):
                 return _changed(call, before, key)
