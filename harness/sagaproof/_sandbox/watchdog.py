@@ -177,6 +177,8 @@ _TICK_S: Final = 0.05
 _AGAIN_S: Final = 1.0
 _SHORT_LIMIT_S: Final = 1.0
 _SLOWDOWN_MAX: Final = 2
+_PROFILER_SLOWDOWN: Final = 10
+"""How much longer code computes under a profile function, such as the one that watches a first run."""
 
 
 class Watchdog:
@@ -204,6 +206,8 @@ class Watchdog:
         self._due = self._begun = 0.0
         self._looked_at = 0
         self._kept_off = 0.0
+        self._profiled_since: float | None = None
+        """The CPU time of the process at the start of the run, if that is under a profile function."""
         self._thread = 0
         self._base: FrameType | None = None
         self._hung_sites: set[str] = set()
@@ -258,6 +262,7 @@ class Watchdog:
         self._strikes = 0
         self._runs += 1
         self._begun = real_time.monotonic()
+        self._profiled_since = None if sys.getprofile() is None else process_time()
         self._due = self._begun + self.limit_s
         self._running = True
 
@@ -361,13 +366,22 @@ class Watchdog:
         return self.limit_s
 
     def _is_early(self, now: float, limit_s: float) -> bool:
-        """Extend the deadline by the time spent waiting for a CPU, and return whether time is left."""
+        """Extend the deadline by the time that was not the saga's own, and return whether time is left."""
         if self._looked_at != self._runs:
             return False
         kept_off = cpu_times(self._thread).waited_for - self._kept_off
-        left = limit_s - (now - self._begun - kept_off)
+        spent = now - self._begun - kept_off
+        left = limit_s - (spent - self._profiler_overhead(spent))
         self._due = max(self._due, now + left)
         return left > 0
+
+    def _profiler_overhead(self, spent: float) -> float:
+        """Estimate how many of the seconds that the run has `spent` went to a profile function."""
+        if self._profiled_since is None:
+            return 0.0
+        # The CPU time starts again in a fork, and several threads can use more of it than has passed.
+        computed = min(max(process_time() - self._profiled_since, 0.0), spent)
+        return computed - computed / _PROFILER_SLOWDOWN
 
 
 def _is_inside(frame: FrameType, base: FrameType) -> bool:

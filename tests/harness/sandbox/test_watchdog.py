@@ -15,7 +15,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import nullcontext
 from pathlib import Path
-from types import FrameType
+from types import FrameType, SimpleNamespace
 from typing import NoReturn
 
 import pytest
@@ -111,6 +111,30 @@ def test_a_busy_loop_is_stopped_and_named(watchdog: Watchdog) -> None:
 )
 def test_a_wait_that_blocks_the_main_thread_is_ended(watchdog: Watchdog, wait: Callable[[], object]) -> None:
     guarded(wait, watchdog)
+
+
+@pytest.mark.parametrize(
+    ("is_profiled", "cpu_per_second", "stopped_at"),
+    [(False, 1, 12), (True, 0, 12), (True, 0.5, 21), (True, 1, 102), (True, 4, 102)],
+)
+def test_a_profile_function_extends_the_limit_only_for_computing(
+    monkeypatch, is_profiled, cpu_per_second, stopped_at
+):
+    now = 0
+    monkeypatch.setattr(watchdog_module, "real_time", SimpleNamespace(monotonic=lambda: now))
+    monkeypatch.setattr(watchdog_module, "process_time", lambda: now * cpu_per_second)
+    monkeypatch.setattr(watchdog_module, "cpu_times", lambda _: CpuTimes())
+    monkeypatch.setattr(sys, "getprofile", lambda: print if is_profiled else None)
+    watchdog = Watchdog(10)
+
+    def saga():
+        nonlocal now
+        while now < 1000:
+            now += 3
+            watchdog._tick(inspect.currentframe())
+
+    guarded(saga, watchdog)
+    assert now == stopped_at
 
 
 def test_the_place_is_that_of_the_user_not_of_the_library_it_waits_in(watchdog: Watchdog) -> None:
