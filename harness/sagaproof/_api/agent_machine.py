@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from contextvars import ContextVar
 from dataclasses import replace
+from functools import partial
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any, ClassVar, Final
@@ -37,6 +38,7 @@ from sagaproof._model.event import Called
 from sagaproof._model.notice import note
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
+from sagaproof._run.former_plans import explaining, former_meaning
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._search.stages import stages_of
@@ -204,18 +206,21 @@ class AgentMachine(AgentRules):
         """
         __tracebackhide__ = True
         with cls._trials(lambda how: replay_settings(how, level)) as trials:
+            faults, outdated = Plan.parse(plan), None
             try:
-                trial = trials.of(script, Plan.parse(plan))
+                trial = trials.of(script, faults)
             except NotInjected as error:
-                trial = trials.of(script, EMPTY)
-                if trial.violated or not _has_operations(Plan.parse(plan), trial):
+                trial, outdated = trials.of(script, EMPTY), error
+                if trial.violated or not _has_operations(faults, trial):
                     raise
-                raise SkipTest(f"the plan no longer applies: {error}") from error
-            kind = kind_of(trial)
-            if kind is not None:
-                raise kind.error(
-                    failure_report(trials, trial, kind, regression_test(cls, trials, trial, kind))
-                )
+            _require_clean(cls, trials, trial)
+            replayed = trial.history if outdated is None else None
+            former = former_meaning(faults, replayed, partial(trials.runner.run, script))
+            if former is not None:
+                with explaining(plan, former):
+                    _require_clean(cls, trials, trials.of(script, former))
+            elif outdated is not None:
+                raise SkipTest(f"the plan no longer applies: {outdated}") from outdated
 
     @classmethod
     def run(cls, how: settings | None = None) -> MachineResult:
@@ -344,6 +349,13 @@ def _reported(failure: Exception, result: MachineResult, *, brief: bool = False)
         return failure
     result.programs[kind] = regression_test(result.machine, trials, trial, kind)
     return kind.error(failure_report(trials, trial, kind, result.programs[kind], brief=brief))
+
+
+def _require_clean(machine: type, trials: Trials, trial: Trial) -> None:
+    __tracebackhide__ = True
+    kind = kind_of(trial)
+    if kind is not None:
+        raise kind.error(failure_report(trials, trial, kind, regression_test(machine, trials, trial, kind)))
 
 
 def _has_operations(plan: Plan, trial: Trial) -> bool:

@@ -36,6 +36,7 @@ from sagaproof._model.script import OPAQUE, Script
 from sagaproof._printable import printable
 from sagaproof._report.build.scenario import build_scenario
 from sagaproof._rest.fake import RestFake
+from sagaproof._run.former_plans import explaining, former_meaning
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof._search.expected_findings import Outcome
@@ -218,12 +219,19 @@ def replay(
             A failure of the fault-free run takes precedence.
     """
     level = validate({"level": saga_level}, "the arguments of replay")
-    campaign = _replay_once(what, plan, script, arguments, level)
-    if plan and not campaign.findings and plan_did_not_apply(campaign):
-        without = _replay_once(what, "", script, arguments, level)
-        _require_clean(without)
+
+    def under(faults: Plan | str) -> Campaign:
+        return _replay_once(what, str(faults), script, arguments, level)
+
+    campaign = under(plan)
+    is_outdated = bool(plan) and not campaign.findings and plan_did_not_apply(campaign)
+    _require_clean(under("") if is_outdated else campaign)
+    former = former_meaning(Plan.parse(plan), campaign.replayed, lambda faults: under(faults).replayed)
+    if former is not None:
+        with explaining(plan, former):
+            _require_clean(under(former))
+    elif is_outdated:
         raise SkipTest(f"the plan no longer applies: {campaign.errors[0]}")
-    _require_clean(campaign)
 
 
 def _require_clean(campaign: Campaign) -> None:

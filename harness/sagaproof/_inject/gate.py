@@ -472,6 +472,7 @@ class Gate:
             self.actor.calls.requested.tool_on_stack(),
             activity,
             callers=callers,
+            resembles=logical.resembles,
         )
         # A live run chooses its fault by the event, so that has to be built first.
         if fault is None and self._adds_fault(point, called):

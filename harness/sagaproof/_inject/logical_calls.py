@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections import Counter
-from collections.abc import Collection, Hashable, Iterable, Sequence
+from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
 from itertools import takewhile
 from typing import NamedTuple
 
@@ -117,7 +117,7 @@ class LogicalCall:
     requests at its first attempt. `caller` is the thread or task of its latest attempt, with the number of
     caller changes in the run so far. `overtaken` is as in `Called`. `saga` is as in `Switched`. `path` is the
     `call_path` of an update that is a step, although it sets an earlier value again. After a failure, such
-    an update `may_restore`, even if it is bound to no step.
+    an update `may_restore`, even if it is bound to no step. `resembles` is as in `Called`.
     """
 
     __slots__ = (
@@ -134,6 +134,7 @@ class LogicalCall:
         "path",
         "phase",
         "requested",
+        "resembles",
         "saga",
         "succeeded",
         "target_key",
@@ -157,6 +158,7 @@ class LogicalCall:
         self.undoes: Binding | None = None
         self.phase = Phase.FORWARD
         self.requested = requested
+        self.resembles: tuple[int, ...] = ()
         self.saga = 0
         self.may_restore = False
         self.path: frozenset[str] | None = None
@@ -232,10 +234,16 @@ class LogicalCalls:
         """
         name, key, self._saga = operation.full, delivery.key, saga
         logical = None if key is None else self._by_key.get((saga, name, key))
+        resembles: tuple[int, ...] = ()
         if logical is None and self._open.get(name) and not operation.is_commit:
-            logical = self._repeated(operation, delivery, world)
+            for alike in self._open_alike(operation, delivery, world):
+                if self._is_retry(alike, operation, delivery, world):
+                    logical = alike
+                    break
+                resembles += (alike.index,)
         if logical is None:
             logical = self._new(operation, delivery, world)
+            logical.resembles = resembles
         if key is not None:
             self._by_key.setdefault((saga, name, key), logical)
         logical.attempts += 1
@@ -309,8 +317,11 @@ class LogicalCalls:
             ),
         )
 
-    def _repeated(self, operation: Operation, delivery: Delivery, world: World) -> LogicalCall | None:
-        """Return the open call with the same arguments, or one that differs only in volatile fields."""
+    def _open_alike(self, operation: Operation, delivery: Delivery, world: World) -> Iterator[LogicalCall]:
+        """Yield the open calls with the same arguments, then those that differ only in volatile fields.
+
+        Released plans count an attempt as a retry of the first of these. Put a new rule into `_is_retry`.
+        """
         candidates = [
             logical
             for logical in reversed(self._open[operation.full])
@@ -318,26 +329,35 @@ class LogicalCalls:
             and logical.saga == self._saga
             and not self.requested.repeat_succeeded(logical.requested)
         ]
-        if (
-            operation.restores is not None
-            and delivery.key is not None
-            and (self._saga in self._unwinding or _has_just_given_up(world.log))
-        ):
-            # An old value may equal the one that a failed update tried to set. Then only the key tells.
-            keyed = set(self._by_key.values())
-            candidates = [call for call in candidates if call.phase is Phase.UNDO or call not in keyed]
-        if operation.field_to_restore is not None:
-            candidates = [call for call in candidates if not self._is_replaced(call, operation)]
-        if operation.is_update:
-            if self._is_of_an_equal_request(operation, delivery):
-                return None
-            candidates = [call for call in candidates if not self._is_other_restore(call, operation)]
-        for logical in candidates:
-            if logical.args == delivery.args:
-                return logical
+        if self._saga in self._unwinding:
+            candidates = [call for call in candidates if not self._had_other_key(call, operation, delivery)]
+        yield from (call for call in candidates if call.args == delivery.args)
         drift = Drift(world.clock.elapsed + abs(world.clock.skew), world.clock.asked)
         volatile = volatile_fields(world.tables.values(), operation.system)
-        return next((c for c in candidates if same_request(c.args, delivery.args, drift, volatile)), None)
+        for call in candidates:
+            if call.args != delivery.args and same_request(call.args, delivery.args, drift, volatile):
+                yield call
+
+    def _is_retry(self, failed: LogicalCall, operation: Operation, delivery: Delivery, world: World) -> bool:
+        """Return whether an attempt repeats an open call with its arguments. An update need not."""
+        if self._had_other_key(failed, operation, delivery) and _has_just_given_up(world.log):
+            return False
+        if operation.field_to_restore is not None and self._is_replaced(failed, operation):
+            return False
+        if not operation.is_update:
+            return True
+        if self._is_of_an_equal_request(operation, delivery):
+            return False
+        return not self._is_other_restore(failed, operation)
+
+    def _had_other_key(self, failed: LogicalCall, operation: Operation, delivery: Delivery) -> bool:
+        """Return whether a failed step had another key than this update, which may be its restore.
+
+        An old value may equal the one that the step tried to set. In a rollback, only the key then tells.
+        """
+        if operation.restores is None or delivery.key is None:
+            return False
+        return failed.phase is not Phase.UNDO and failed in self._by_key.values()
 
     def _is_replaced(self, failed: LogicalCall, operation: Operation) -> bool:
         """Return whether the turn of a failed update is over, and another update has since set its field.

@@ -34,6 +34,8 @@ class Called(NamedTuple):
     Every commit is a call of its own. If it repeats one that had a fault, `retried_commit` is that call.
 
     `callers` continues the `site` with the lines further out in the user's code, for reports only.
+
+    `resembles` has the unconfirmed calls with the same arguments that this call does not retry.
     """
 
     at: float
@@ -54,6 +56,7 @@ class Called(NamedTuple):
     activity: str = ""
     retried_commit: int | None = None
     callers: tuple[str, ...] = ()
+    resembles: tuple[int, ...] = ()
 
     @property
     def is_keyed_by_activity(self) -> bool:

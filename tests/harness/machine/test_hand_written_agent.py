@@ -443,7 +443,7 @@ def test_a_restore_with_its_own_key_is_no_retry_of_an_update_in_doubt():
     retry = ToolCall("set_status", {"status": "solved"}, "c5")
     script = Script("s", (SOLVE._replace(if_failed=(retry,)),))
     cls = machine(RestoringAll, skip_checks={"errors-classified": "it retries without a pause"})
-    assert cls.replay(script, "crm.set_ticket_status.1=lost/all", level="strict") is None
+    assert cls.replay(script, "crm.set_ticket_status.1=lost/4", level="strict") is None
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,103 @@
+"""Translate a plan that release 0.2.0 or an earlier one has written into a kept test.
+
+Those releases took each update with the arguments of a failed one for its retry, even a compensation. It
+shared that call's number and lasting fault. A plan has no version, so a kept test runs it in both senses.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+
+from sagaproof._model.event import AtPoint, Called, Choice, Responded
+from sagaproof._model.history import History
+from sagaproof._model.plan import ALL, EMPTY, Injection, Plan
+from sagaproof._model.point import Point
+from sagaproof.errors import NotInjected
+
+
+def former_meaning(
+    plan: Plan, replayed: History | None, run: Callable[[Plan], History | None]
+) -> Plan | None:
+    """Return the plan that hits the requests which `plan` used to hit, if those are other ones.
+
+    `replayed` is the run of `plan`, or None if it does not apply.
+    """
+    if replayed is not None and not any(event.resembles for event in replayed.of(Called)):
+        return None
+    translated = EMPTY
+    with suppress(NotInjected):
+        # Each fault changes the calls that follow it, so only one can be placed per run.
+        while (history := run(translated)) is not None:
+            placed = list(_placements(plan, history))
+            taken = {injection.point for injection in translated}
+            missing = [new for _, new in placed if new.point not in taken]
+            if not missing:
+                applies = {old for old, _ in placed} == set(plan)
+                return translated if applies and translated != plan else None
+            translated = translated.plus(missing[0])
+    return None
+
+
+@contextmanager
+def explaining(plan: str, translated: Plan) -> Iterator[None]:
+    """Add to a failure inside why it has another plan than the given one."""
+    try:
+        yield
+    except AssertionError as failure:
+        failure.add_note(
+            f"The plan {plan} also stands for {translated}, because sagaproof 0.2.0 counted an update with "
+            "the arguments of a failed one as its retry."
+        )
+        raise
+
+
+@dataclass(slots=True)
+class _FormerCall:
+    """The attempts that used to be one call. Its `injection` hits `left` more of them."""
+
+    n: int
+    attempts: int = 0
+    has_succeeded: bool = False
+    injection: Injection | None = None
+    left: int = 0
+
+
+def _placements(plan: Plan, history: History) -> Iterator[tuple[Injection, Injection]]:
+    """Yield each injection that a run reaches by the former count, and its equivalent by today's."""
+    planned = {injection.point: injection for injection in plan}
+    calls: dict[int, _FormerCall] = {}
+    counts: Counter[str] = Counter()
+    for event in history.events:
+        if isinstance(event, Called):
+            operation = event.point.operation
+            if event.call not in calls:
+                still_open = [calls[one] for one in event.resembles if not calls[one].has_succeeded]
+                if still_open:
+                    calls[event.call] = still_open[0]
+                else:
+                    counts[operation] += 1
+                    calls[event.call] = _FormerCall(counts[operation])
+            yield from _count_attempt(calls[event.call], event.point, planned)
+        elif isinstance(event, Responded) and event.call in calls:
+            calls[event.call].has_succeeded |= event.ok
+        elif isinstance(event, AtPoint | Choice) and event.point in planned:
+            yield planned[event.point], planned[event.point]
+
+
+def _count_attempt(
+    call: _FormerCall, point: Point, planned: dict[Point, Injection]
+) -> Iterator[tuple[Injection, Injection]]:
+    """Count the attempt at a point, and yield its fault unless it inherits that from its own call."""
+    call.attempts += 1
+    starting = planned.get(point._replace(n=call.n, attempt=call.attempts))
+    if starting is not None:
+        call.injection, call.left = starting, starting.times
+    if call.injection is None or call.left == 0:
+        return
+    if starting is not None or point.attempt == 1:
+        yield call.injection, Injection(point, call.injection.fault, call.left)
+    if call.left != ALL:
+        call.left -= 1
