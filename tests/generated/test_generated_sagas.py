@@ -59,6 +59,27 @@ def test_a_wrong_id_is_the_only_problem_of_an_agent_also_if_its_model_fails(back
     assert "[missing-compensation]" not in verdict.text
 
 
+@pytest.mark.parametrize("assignees", ["cy", "cy bo"])
+def test_an_update_that_a_new_conversation_repeats_is_no_compensation(assignees, tmp_path):
+    named = {operation.name: operation for operation in UNDOABLE}
+    updates = [Step(named["assign_ticket"], assignee) for assignee in assignees.split()]
+    saga = Saga(
+        (*updates, Step(named["charge"], 500)),
+        structure="stack",
+        mode="async",
+        retry="loop",
+        ending="raise-new",
+        driver="agent-stops",
+        backend="mocks",
+        level="standard",
+        bug="missing-one",
+        target=named["assign_ticket"],
+    )
+    verdict = verdict_of(saga, tmp_path / f"test_repeated_update_{len(updates)}.py")
+    assert verdict.first == saga.expected, verdict.text
+    assert "[resumed-after-rollback]" not in verdict.text
+
+
 @pytest.mark.parametrize("is_correct", [True, False])
 def test_quick_sample_has_every_choice_and_bug(is_correct):
     possible = {

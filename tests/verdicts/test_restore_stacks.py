@@ -175,3 +175,52 @@ def test_equal_restores_of_an_observed_service_belong_to_different_steps(steps, 
     systems = [observed(Tickets, reads=["get"], writes=[update, write("close")])]
     test = explore(saga=saga, systems=systems)(lambda: saga(Tickets()))
     assert problems(explored(test, "tickets.close.1=422")) == expected
+
+
+def problems_on_tickets(saga, plan, **options):
+    update = write("set_status", undo="set_status", ref="ticket", idempotent=True)
+    systems = [observed(Tickets, reads=["get"], writes=[update, write("close", idempotent=True)])]
+    test = explore(saga=saga, systems=systems, level="basic", **options)(lambda: saga(Tickets()))
+    return problems(explored(test, plan))
+
+
+@pytest.mark.parametrize("attempts_in_loop", [1, 2])
+@pytest.mark.parametrize(
+    ("claim", "expected"), [("completed", set()), ("compensated", {"missing-compensation"})]
+)
+def test_a_retry_of_the_first_update_of_an_observed_object_does_not_undo_it(
+    claim, expected, attempts_in_loop
+):
+    def saga(tickets):
+        tickets.get("t_1")
+        for attempt in range(attempts_in_loop):
+            with suppress(TimeoutError):
+                tickets.set_status("t_1", "pending")
+                return claim if attempt else "completed"
+        tickets.set_status("t_1", "pending")
+        return claim
+
+    assert problems_on_tickets(saga, "tickets.set_status.1=lost") == expected
+
+
+def test_a_recovery_that_repeats_an_observed_update_does_not_undo_it():
+    def saga(tickets):
+        tickets.set_status("t_1", "pending")
+        tickets.close("t_1")
+
+    assert problems_on_tickets(saga, "tickets.close.1=crash-before", recover=lambda: saga(Tickets())) == set()
+
+
+@pytest.mark.parametrize("plan", ["tickets.set_status.1=lost", "tickets.close.1=422"])
+def test_an_observed_update_that_changes_nothing_is_undone_by_the_same_request(plan):
+    def saga(tickets):
+        previous = tickets.get("t_1")["status"]
+        try:
+            tickets.set_status("t_1", "open")
+            tickets.close("t_1")
+        except (ToolError, TimeoutError):
+            tickets.set_status("t_1", previous)
+            return "compensated"
+        return "completed"
+
+    assert problems_on_tickets(saga, plan) == set()

@@ -9,7 +9,7 @@ from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
 from itertools import takewhile
 from typing import NamedTuple
 
-from sagaproof._model.effect import Binding
+from sagaproof._model.effect import Binding, Record
 from sagaproof._model.event import (
     Called,
     Died,
@@ -263,6 +263,10 @@ class LogicalCalls:
         if any(self._open.values()) or self.has_given_up(log):
             return True
         return any(isinstance(event, Relayed) and event.fault and not event.was_resent for event in log)
+
+    def is_open(self, operation: Operation, args: Record) -> bool:
+        """Return whether the caller has not seen a call with these arguments succeed."""
+        return any(call.args == args for call in self._open.get(operation.full, ()))
 
     def forget_unlogged(self, log: Iterable[Event]) -> None:
         """Take back an attempt that an exception kept out of the log, however far `identify` had got."""

@@ -106,6 +106,8 @@ class ObservedSystem(System):
         """The gate of the run whose saga is observed."""
         self._usual_calls: dict[str, set[object]] = {}
         """The updates of fault-free runs, with the places from which each is made."""
+        self._updating_steps: dict[object, set[object]] = {}
+        """The updates of this run that were steps, by their exact arguments, with their places."""
         self._updates: dict[tuple[str, object], Updates] = {}
         """The updates of this run, by the operation that undoes them and by reference."""
         self.declare(spec)
@@ -141,6 +143,7 @@ class ObservedSystem(System):
         self.normalizer.reset()
         self.errors = []
         self._references = {}
+        self._updating_steps = {}
         self._last_responses = {}
         self._undo_results = {}
         self._rows_of_write = {}
@@ -241,21 +244,36 @@ class ObservedSystem(System):
         if gate is None or endpoint.write is None or endpoint.route not in endpoint.write.undos:
             return False
         calls, undo = gate.actor.calls, self._endpoints[f"undo_{endpoint.operation.name}"]
-        request = repr((endpoint.operation.name, mask(args, frozenset(self._references))))
+        name = endpoint.operation.name
+        request = repr((name, mask(args, frozenset(self._references))))
         place = (caller_site(), call_path())
+        exact = (name, mask(args, frozenset()))
         has_given_up = calls.has_given_up(gate.world.log)
         if not gate.plan and not has_given_up:
             self._usual_calls.setdefault(request, set()).add(place)
         if request not in self._usual_calls:
-            return True
+            # The first update of an object makes its id a reference, so a repetition is masked otherwise.
+            if has_given_up or exact not in self._updating_steps:
+                return True
+            updates, values = self._updates_of(undo, fields, args), _values(undo.operation, args)
+            if place in self._updating_steps[exact]:
+                is_requested_again = bool(calls.requested.current & calls.requested.succeeded)
+                return not is_requested_again and updates.can_restore(values)
+            # Other code repeats a step only if it doubts its outcome. It may also restore an equal value.
+            is_in_doubt = gate.actor.process.restarts or calls.is_open(endpoint.operation, args)
+            return not is_in_doubt or updates.can_restore(values) or updates.had_at_first(values)
         # A step sends the same request. If this one comes from elsewhere, it may restore that step's value.
         is_rollback = has_given_up or (
             calls.is_failing(gate.world.log) and place not in self._usual_calls[request]
         )
         if not is_rollback or not self._updates or gate.actor.process.restarts:
+            self._updating_steps.setdefault(exact, set()).add(place)
             return False
-        updates = self._updates.get((undo.operation.name, self._compensated(undo, fields, args)))
-        return updates is not None and updates.can_restore(_values(undo.operation, args))
+        return self._updates_of(undo, fields, args).can_restore(_values(undo.operation, args))
+
+    def _updates_of(self, undo: Endpoint, fields: Mapping[str, Any], args: Record) -> Updates:
+        """Return this run's updates of the object that a request names."""
+        return self._updates.get((undo.operation.name, self._compensated(undo, fields, args)), Updates())
 
     def _restored_call(self, undo: Operation, ref: str | None, args: Record) -> int | None:
         """Return which of the updates of an object a compensation is for."""

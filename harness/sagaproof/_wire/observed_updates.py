@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from sagaproof._model.effect import Record
 from sagaproof._model.mentions import words_of
+from sagaproof._wire.endpoints import REF
 
 
 @dataclass(slots=True, eq=False)
@@ -39,12 +40,16 @@ class Updates:
     def __init__(self) -> None:
         self.row_key = ""
         self._all: list[Update] = []
+        self._seen_at_first: frozenset[str] = frozenset()
         self._restores: list[tuple[Record, Update]] = []
         self._responses_used: dict[frozenset[str], int] = {}
 
     def add(self, effect: int, args: Record, row: Record, responses: list[object], row_key: str) -> None:
         """Record an update. `responses` are all those of the service so far."""
         self.row_key = row_key
+        if not self._all:
+            # The last response is this update's own, and an earlier one need not repeat the object's id.
+            self._seen_at_first = words_of([responses[:-1], row[REF]])
         since = self._responses_used.get(_fields(args), 0)
         self._responses_used[_fields(args)] = len(responses)
         self._all.append(Update(effect, args, row, words_of(responses[since:]), self.current(args)))
@@ -56,6 +61,10 @@ class Updates:
     def can_restore(self, args: Record) -> bool:
         """Return whether a request sets a value that one of the updates has replaced."""
         return any(update.is_undone_by(args) for update in self._of_fields(args))
+
+    def had_at_first(self, args: Record) -> bool:
+        """Return whether a response has shown the values of a request before the first update."""
+        return words_of(list(args.values())) <= self._seen_at_first
 
     def begin_restore(self, args: Record) -> Update | None:
         """Return the update whose previous value a compensation sets: of several, the next in the stack."""
