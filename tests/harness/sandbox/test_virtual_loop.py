@@ -20,6 +20,7 @@ from tests.messages import raises_message
 
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.interrupts import SagaStopped
+from sagaproof._sandbox.loop_waiter import GRACE_S, LoopWaiter
 from sagaproof._sandbox.virtual_loop import LeftTask, LoopReport, VirtualLoop, run_async
 from sagaproof._sandbox.virtual_time import MONOTONIC_START, VirtualTime
 from sagaproof._world.clock import Clock
@@ -177,18 +178,24 @@ def test_time_does_not_jump_while_anyio_works_in_a_thread() -> None:
     assert clock.elapsed == 0
 
 
-def test_an_idle_worker_of_anyio_does_not_hold_time() -> None:
+def test_an_idle_worker_of_anyio_does_not_hold_time(monkeypatch) -> None:
+    real_waits, patience = {}, LoopWaiter._patience
+
+    def recorded(waiter, clock, timeout):
+        real_waits[round(clock.elapsed)] = seconds = patience(waiter, clock, timeout)
+        return seconds
+
     async def main() -> None:
         await anyio.to_thread.run_sync(take_real_time)
         await asyncio.sleep(60)
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(asyncio.Event().wait(), 60)
 
+    monkeypatch.setattr(LoopWaiter, "_patience", recorded)
     clock = Clock()
-    begun = real_time.monotonic()
     run(main(), clock)
     assert clock.elapsed == pytest.approx(120)
-    assert real_time.monotonic() - begun < 0.25
+    assert max(real_waits[0], real_waits[60]) < GRACE_S
 
 
 def test_a_socket_that_responds_is_faster_than_a_timeout() -> None:
