@@ -224,3 +224,24 @@ def test_an_observed_update_that_changes_nothing_is_undone_by_the_same_request(p
         return "completed"
 
     assert problems_on_tickets(saga, plan) == set()
+
+
+@pytest.mark.parametrize("plan", ["tickets.set_status.1=lost", "tickets.close.1=422"])
+def test_the_restore_of_an_unchanged_value_is_no_retry_because_it_shares_helpers_with_its_step(plan):
+    def send(tickets, status):
+        tickets.set_status("t_1", status)
+
+    def update(tickets, status):
+        send(tickets, status)
+
+    def saga(tickets):
+        previous = tickets.get("t_1")["status"]
+        try:
+            update(tickets, "open")
+            tickets.close("t_1")
+        except (ToolError, TimeoutError):
+            update(tickets, previous)
+            return "compensated"
+        return "completed"
+
+    assert problems_on_tickets(saga, plan) == set()

@@ -17,7 +17,7 @@ from sagaproof._model.masking import mask
 from sagaproof._model.matching import without_numbers
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import Operation
-from sagaproof._sandbox.call_sites import call_path, caller_site
+from sagaproof._sandbox.call_sites import call_path, caller_places, site_of
 from sagaproof._wire.aws_batches import ACCEPTED_HEADER
 from sagaproof._wire.declarations import ACTIVITY_KEY, Address, ObservedService, Write
 from sagaproof._wire.dialect import json_response
@@ -107,7 +107,7 @@ class ObservedSystem(System):
         self._usual_calls: dict[str, set[object]] = {}
         """The updates of fault-free runs, with the places from which each is made."""
         self._updating_steps: dict[object, set[object]] = {}
-        """The updates of this run that were steps, by their exact arguments, with their places."""
+        """The updates of this run that were steps, by their exact arguments, with their calling lines."""
         self._updates: dict[tuple[str, object], Updates] = {}
         """The updates of this run, by the operation that undoes them and by reference."""
         self.declare(spec)
@@ -246,7 +246,8 @@ class ObservedSystem(System):
         calls, undo = gate.actor.calls, self._endpoints[f"undo_{endpoint.operation.name}"]
         name = endpoint.operation.name
         request = repr((name, mask(args, frozenset(self._references))))
-        place = (caller_site(), call_path())
+        lines = caller_places()
+        place = (site_of(lines), call_path())
         exact = (name, mask(args, frozenset()))
         has_given_up = calls.has_given_up(gate.world.log)
         if not gate.plan and not has_given_up:
@@ -256,18 +257,20 @@ class ObservedSystem(System):
             if has_given_up or exact not in self._updating_steps:
                 return True
             updates, values = self._updates_of(undo, fields, args), _values(undo.operation, args)
-            if place in self._updating_steps[exact]:
-                is_requested_again = bool(calls.requested.current & calls.requested.succeeded)
+            is_requested_again = bool(calls.requested.current & calls.requested.succeeded)
+            if lines in self._updating_steps[exact]:
                 return not is_requested_again and updates.can_restore(values)
             # Other code repeats a step only if it doubts its outcome. It may also restore an equal value.
-            is_in_doubt = gate.actor.process.restarts or calls.is_open(endpoint.operation, args)
+            is_in_doubt = (
+                is_requested_again or gate.actor.process.restarts or calls.is_open(endpoint.operation, args)
+            )
             return not is_in_doubt or updates.can_restore(values) or updates.had_at_first(values)
         # A step sends the same request. If this one comes from elsewhere, it may restore that step's value.
         is_rollback = has_given_up or (
             calls.is_failing(gate.world.log) and place not in self._usual_calls[request]
         )
         if not is_rollback or not self._updates or gate.actor.process.restarts:
-            self._updating_steps.setdefault(exact, set()).add(place)
+            self._updating_steps.setdefault(exact, set()).add(lines)
             return False
         return self._updates_of(undo, fields, args).can_restore(_values(undo.operation, args))
 
