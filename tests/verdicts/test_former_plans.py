@@ -7,6 +7,7 @@ from unittest import SkipTest
 import pytest
 
 from sagaproof import AgentMachine, Script, ToolCall, ToolError, explore
+from sagaproof.errors import UsageError
 from sagaproof.machine import replay
 
 UPDATE = "crm.set_ticket_status"
@@ -109,3 +110,27 @@ def test_the_fault_of_a_step_still_reaches_a_compensation_with_its_arguments(pla
 
     assert outcome(replay, saga, f"{UPDATE}.2=503") == "passed"
     assert "[silent-compensation-failure]" in outcome(replay, saga, plan.format(UPDATE))
+
+
+def test_an_error_in_a_run_that_translates_the_plan_fails_the_kept_test():
+    @explore(level="basic")
+    def saga(world):
+        world.crm.add_ticket("T1", status="open")
+        crm = world.direct.crm
+
+        def undo():
+            try:
+                crm.set_ticket_status(ticket_id="T1", status="open")
+            except ToolError as error:
+                raise UsageError("the harness is misused", advice="Fix the test.") from error
+            return "compensated"
+
+        crm.set_ticket_status(ticket_id="T1", status="pending")
+        try:
+            crm.set_ticket_status(ticket_id="T1", status="open")
+        except ToolError:
+            return undo()
+        return "completed"
+
+    assert outcome(replay, saga, f"{UPDATE}.2=503") == "passed"
+    assert "misused" in outcome(replay, saga, f"{UPDATE}.2=503/2")

@@ -27,6 +27,7 @@ from sagaproof._drivers.protocol import no_recovery
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.fault import applicable
 from sagaproof._model.fault_table import FAULTS
+from sagaproof._model.history import History
 from sagaproof._model.notice import Notice, harness_error, skipped_checks
 from sagaproof._model.operation import RELAYS, STORE_HOOKS, durable_write
 from sagaproof._model.plan import Injection, Plan
@@ -223,10 +224,16 @@ def replay(
     def under(faults: Plan | str) -> Campaign:
         return _replay_once(what, str(faults), script, arguments, level)
 
+    def history_under(faults: Plan) -> History | None:
+        tried = under(faults)
+        if tried.errors and not plan_did_not_apply(tried):
+            _require_clean(tried)  # without this run, a part of the kept test would go unchecked
+        return tried.replayed
+
     campaign = under(plan)
     is_outdated = bool(plan) and not campaign.findings and plan_did_not_apply(campaign)
     _require_clean(under("") if is_outdated else campaign)
-    former = former_meaning(Plan.parse(plan), campaign.replayed, lambda faults: under(faults).replayed)
+    former = former_meaning(Plan.parse(plan), campaign.replayed, history_under)
     if former is not None:
         with explaining(plan, former):
             _require_clean(under(former))
