@@ -8,6 +8,7 @@ import pytest
 from tests.campaigns import explored, problems
 
 from sagaproof import ToolError, explore, observed, write
+from sagaproof._wire.observed_updates import shows_other_value
 
 log = logging.getLogger("restores")
 log.propagate = False
@@ -177,11 +178,15 @@ def test_equal_restores_of_an_observed_service_belong_to_different_steps(steps, 
     assert problems(explored(test, "tickets.close.1=422")) == expected
 
 
-def problems_on_tickets(saga, plan, **options):
+def explored_on_tickets(saga, plan, **options):
     update = write("set_status", undo="set_status", ref="ticket", idempotent=True)
     systems = [observed(Tickets, reads=["get"], writes=[update, write("close", idempotent=True)])]
     test = explore(saga=saga, systems=systems, level="basic", **options)(lambda: saga(Tickets()))
-    return problems(explored(test, plan))
+    return explored(test, plan)
+
+
+def problems_on_tickets(saga, plan, **options):
+    return problems(explored_on_tickets(saga, plan, **options))
 
 
 @pytest.mark.parametrize("attempts_in_loop", [1, 2])
@@ -245,3 +250,37 @@ def test_the_restore_of_an_unchanged_value_is_no_retry_because_it_shares_helpers
         return "completed"
 
     assert problems_on_tickets(saga, plan) == set()
+
+
+@pytest.mark.parametrize("read", [None, "t_2", "t_1"])
+def test_a_rollback_may_restore_an_equal_value_that_it_has_not_read_and_gets_a_note(read):
+    def saga(tickets):
+        if read:
+            tickets.status = "open" if read == "t_1" else "solved"
+            tickets.get(read)
+        try:
+            tickets.set_status("t_1", "open")
+        except TimeoutError:
+            tickets.set_status("t_1", "open")
+            return "compensated"
+        return "completed"
+
+    campaign = explored_on_tickets(saga, "tickets.set_status.1=lost")
+    assert problems(campaign) == set()
+    is_noted = any("counts as its undo" in note for note in campaign.notes)
+    assert is_noted == (read != "t_1")
+
+
+@pytest.mark.parametrize(
+    ("response", "sent", "expected"),
+    [
+        ({"data": [{"id": 7, "fields": {"status": "open"}}]}, {"ticket": {"status": "solved"}}, True),
+        ({"id": 7, "active": False}, {"active": True}, True),
+        ({"id": 7, "assignee": None}, {"assignee": "u_1"}, True),
+        ({"id": 7, "active": True}, {"active": "true"}, False),
+        ([{"id": 7}, {"id": 8, "status": "open"}], {"status": "solved"}, False),
+        ({"id": "note_1", "ticket": 7}, {"id": "7", "status": "solved"}, False),
+    ],
+)
+def test_only_the_same_field_of_the_same_object_shows_that_an_update_changes_it(response, sent, expected):
+    assert shows_other_value([response], "7", sent) is expected

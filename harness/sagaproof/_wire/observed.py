@@ -33,7 +33,7 @@ from sagaproof._wire.endpoints import (
 )
 from sagaproof._wire.messages import MOCK, Failure, Request, Response, Target, header
 from sagaproof._wire.normalize import Normalizer, leaves, plain
-from sagaproof._wire.observed_updates import Updates
+from sagaproof._wire.observed_updates import Updates, shows_other_value
 from sagaproof._wire.url_credentials import path_tokens
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.operation import Declared
@@ -256,15 +256,8 @@ class ObservedSystem(System):
             # The first update of an object makes its id a reference, so a repetition is masked otherwise.
             if has_given_up or exact not in self._updating_steps:
                 return True
-            updates, values = self._updates_of(undo, fields, args), _values(undo.operation, args)
-            is_requested_again = bool(calls.requested.current & calls.requested.succeeded)
-            if lines in self._updating_steps[exact]:
-                return not is_requested_again and updates.can_restore(values)
-            # Other code repeats a step only if it doubts its outcome. It may also restore an equal value.
-            is_in_doubt = (
-                is_requested_again or gate.actor.process.restarts or calls.is_open(endpoint.operation, args)
-            )
-            return not is_in_doubt or updates.can_restore(values) or updates.had_at_first(values)
+            is_same_code = lines in self._updating_steps[exact]
+            return self._repetition_restores(gate, endpoint, fields, args, is_same_code=is_same_code)
         # A step sends the same request. If this one comes from elsewhere, it may restore that step's value.
         is_rollback = has_given_up or (
             calls.is_failing(gate.world.log) and place not in self._usual_calls[request]
@@ -273,6 +266,30 @@ class ObservedSystem(System):
             self._updating_steps.setdefault(exact, set()).add(lines)
             return False
         return self._updates_of(undo, fields, args).can_restore(_values(undo.operation, args))
+
+    def _repetition_restores(
+        self, gate: Gate, endpoint: Endpoint, fields: Mapping[str, Any], args: Record, *, is_same_code: bool
+    ) -> bool:
+        """Whether a request that equals the first update of its object sets an old value, and is no retry."""
+        calls, undo = gate.actor.calls, self._endpoints[f"undo_{endpoint.operation.name}"]
+        updates, values = self._updates_of(undo, fields, args), _values(undo.operation, args)
+        is_requested_again = bool(calls.requested.current & calls.requested.succeeded)
+        if is_same_code:
+            return not is_requested_again and updates.can_restore(values)
+        if is_requested_again or gate.actor.process.restarts:
+            return updates.can_restore(values) or updates.had_at_first(values)
+        # Other code repeats a step only if it doubts its outcome.
+        if updates.can_restore(values) or not calls.is_open(endpoint.operation, args):
+            return True
+        if updates.is_known_change:
+            return False
+        if not updates.had_at_first(values):
+            self._note(
+                f"{endpoint.route} was sent again from another line after it failed, which counts as its "
+                "undo because no response has shown the object's id with another value; if it is a retry, "
+                "send it from a loop or read the object first"
+            )
+        return True
 
     def _updates_of(self, undo: Endpoint, fields: Mapping[str, Any], args: Record) -> Updates:
         """Return this run's updates of the object that a request names."""
@@ -488,7 +505,10 @@ class ObservedSystem(System):
                 undo = self._endpoints[f"undo_{operation.name}"].operation
                 responses = [plain(response.decoded()) for _, response in self._steps]
                 effect = len(self.gate.world.standing.effects)  # the id that it is about to get
-                updates = self._updates.setdefault((undo.name, ref), Updates())
+                if (undo.name, ref) not in self._updates:
+                    is_change = shows_other_value(responses[:-1], value, plain(delivery.request.fields))
+                    self._updates[undo.name, ref] = Updates(is_known_change=is_change)
+                updates = self._updates[undo.name, ref]
                 updates.add(effect, _values(undo, delivery.args), row, responses, key)
         return key
 

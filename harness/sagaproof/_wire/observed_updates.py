@@ -6,7 +6,7 @@ the earlier updates, and from the responses that the saga got in between.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from sagaproof._model.effect import Record
@@ -37,7 +37,9 @@ class Update:
 class Updates:
     """The updates of one object by one operation, oldest first. They share the row `row_key`."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_known_change: bool = False) -> None:
+        self.is_known_change = is_known_change
+        """Whether a response has shown another value before the first update."""
         self.row_key = ""
         self._all: list[Update] = []
         self._seen_at_first: frozenset[str] = frozenset()
@@ -102,6 +104,35 @@ class Updates:
     def _of_fields(self, args: Record) -> list[Update]:
         fields = _fields(args)
         return [update for update in self._all if _fields(update.args) <= fields]
+
+
+def shows_other_value(responses: list[object], ref: object, sent: object) -> bool:
+    """Return whether responses show the object `ref` with a field of a request, but never with its value."""
+    versions = [one for one in _objects(responses) if str(ref) in map(str, one.values())]
+    shown = _scalar_fields(versions)
+    names = {name for name, _ in shown}
+    unseen = _scalar_fields(sent) - shown
+    return any(name in names and text != str(ref).lower() for name, text in unseen)
+
+
+def _objects(value: object) -> Iterator[Record]:
+    """Yield the objects at every depth of a JSON value."""
+    if isinstance(value, dict):
+        yield value
+        value = list(value.values())
+    if isinstance(value, list):
+        for inner in value:
+            yield from _objects(inner)
+
+
+def _scalar_fields(value: object) -> set[tuple[str, str]]:
+    """Return the names and values at every depth. They are text, so that a form's `true` equals `True`."""
+    return {
+        (name, str(inner).lower())
+        for one in _objects(value)
+        for name, inner in one.items()
+        if not isinstance(inner, dict | list)
+    }
 
 
 def _fields(args: Record) -> frozenset[str]:
