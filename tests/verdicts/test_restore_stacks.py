@@ -284,3 +284,38 @@ def test_a_rollback_may_restore_an_equal_value_that_it_has_not_read_and_gets_a_n
 )
 def test_only_the_same_field_of_the_same_object_shows_that_an_update_changes_it(response, sent, expected):
     assert shows_other_value([response], "7", sent) is expected
+
+
+@pytest.mark.parametrize("assignees", ["cy ada", "cy bo", "cy ada cy"])
+@pytest.mark.parametrize("is_reported", [True, False])
+@pytest.mark.parametrize("level", ["basic", "standard"])
+def test_a_restore_that_arrives_after_the_next_one_is_a_failed_compensation(level, assignees, is_reported):
+    steps = assignees.split()
+
+    @explore(level=level)
+    def saga(world):
+        world.crm.add_ticket("T1", assignee="ada")
+        crm, stack = world.direct.crm, []
+
+        def roll_back():
+            while stack:
+                try:
+                    crm.assign_ticket(ticket_id="T1", assignee=stack.pop(), key=f"undo-{len(stack)}")
+                except TimeoutError:
+                    if is_reported:
+                        log.exception("the assignee of T1 was not restored")
+
+        try:
+            for index, assignee in enumerate(steps):
+                stack.append(crm.get_ticket(ticket_id="T1")["assignee"])
+                crm.assign_ticket(ticket_id="T1", assignee=assignee, key=f"step-{index}")
+            crm.set_ticket_status(ticket_id="T1", status="solved")
+        except ToolError:
+            roll_back()
+            log.exception("T1 was not solved")  # this does not report the compensation
+            raise
+
+    last_but_one = 2 * len(steps) - 1
+    campaign = explored(saga, f"crm.set_ticket_status.1=422,crm.assign_ticket.{last_but_one}=late-end")
+    assert problems(campaign) == (set() if is_reported else {"silent-compensation-failure"})
+    assert [caveat.kind for caveat in campaign.warnings] == (["failed-compensation"] if is_reported else [])

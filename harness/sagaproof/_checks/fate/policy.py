@@ -164,7 +164,7 @@ class Policy(NamedTuple):
                 caveats.append(Caveat(kind, fate.effect.full))
         # At strict, whatever is accepted has been escalated, and needs no warning.
         if not self.is_strict:
-            for fate in (*fates.left, *fates.rows):
+            for fate in (*fates.left, *fates.traces, *fates.rows):
                 is_reported = self.accepts(fate) and not self.tolerates(fate)
                 if is_reported and fate.reason in _KINDS and fate.cause is not None:
                     caveats.append(Caveat(_KINDS[fate.reason], fate.cause.operation.full))

@@ -98,7 +98,7 @@ def _own_compensation(history: History, effect: Effect) -> Why | None:  # noqa: 
     """Explain an effect that is a compensation, or whose compensation was called."""
     call = history.calls[effect.call]
     if effect.undoes is not None:
-        if _is_late_part(history, effect):
+        if _is_late_restore(history, effect):
             return Why(Reason.UNDO_FAILED, call, call.arrivals[0].told_position)
         return Why(Reason.UNDO_INCOMPLETE, call, call.started)  # the side effect of a compensation
     undos = [undo for undo in undos_for(history, effect) if not _is_reverted_step(history, undo)]
@@ -143,12 +143,27 @@ def _own_call(history: History, effect: Effect) -> Why | None:
     return None
 
 
-def _is_late_part(history: History, undo: Effect) -> bool:
-    """Return whether the first call of a restore timed out, and was applied after the call that ends it."""
-    target = history.effects[undo.undoes or 0]
-    if not is_partial_restore(undo, target, history.operations[undo.full], history.tables):
+def _is_late_restore(history: History, undo: Effect) -> bool:
+    """Return whether a restore timed out, and was applied after the call that should have followed it.
+
+    That call is the rest of the same restore, or the next restore of the row.
+    """
+    if not any(event.late and event.effect.id == undo.id for event in history.of(Applied)):
         return False
-    return any(event.late and event.effect.id == undo.id for event in history.of(Applied))
+    call, target = history.calls[undo.call], history.effects[undo.undoes or 0]
+    if is_partial_restore(undo, target, history.operations[undo.full], history.tables):
+        return True
+    if call.ok or not call.operation.is_update:
+        return False
+    # The next restore has no effect of its own if it finds its value in place, so look at its step.
+    rows = {(change.table, change.key) for change in undo.changes}
+    for step in history.effects[: target.id]:
+        is_same_row = any((change.table, change.key) in rows for change in step.changes)
+        if step.full == target.full and is_same_row:
+            starts = (other.started for other in undos_for(history, step) if other.ok)
+            if any(call.started < start < history.applied_at[undo.id] for start in starts):
+                return True
+    return False
 
 
 def _failed_since(history: History) -> int:
