@@ -18,7 +18,7 @@ def main(arguments):
     parser = argparse.ArgumentParser(
         prog="./dev bench",
         description="Measure the published figures, and update docs/results.md and README.md. "
-        "All of them take about 40 minutes on two idle cores. Needs Linux, and an index for the peers.",
+        "All of them take 30 to 40 minutes on two idle cores. Needs Linux, and an index for the peers.",
         epilog=known,
     )
     parser.add_argument("names", nargs="*", metavar="SECTION", help="measure only these (default: all)")
