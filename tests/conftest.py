@@ -1,4 +1,4 @@
-"""Mark the slow tests, run long files first, compare messages with snapshots, and in CI forbid some skips."""
+"""Mark the slow tests, run long tests first, compare messages with snapshots, and in CI forbid some skips."""
 
 from __future__ import annotations
 
@@ -11,15 +11,22 @@ from pathlib import Path
 import freezegun
 import pytest
 from hypothesis import given, settings, strategies
-from tests import messages, slow
+from tests import durations, messages, slow, soak_record
 
 WANT = "needs "
-LONG = Path(__file__).with_name("scenarios")
-"""Files that take minutes: they come first, so that no process is left alone with one at the end."""
+SCHEDULE = durations.Schedule.of("soak" if os.environ.get("SAGAPROOF_SEED") else "ci")
 
 # freezegun reads every attribute of every loaded module. kubernetes then imports its models, and fails to
 # define them with freezegun's datetime.
 freezegun.configure(extend_ignore_list=["kubernetes"])
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    soak_record.add_options(parser)
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    soak_record.register(config)
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
@@ -39,13 +46,20 @@ def pytest_collection() -> Generator[None, object, object]:
         gc.enable()
 
 
-@pytest.hookimpl(tryfirst=True)  # before `-m` deselects by marker
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+@pytest.hookimpl(wrapper=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> Generator[None]:
     entries = slow.read_list()
     for item in items:
         if slow.is_listed(item.nodeid, entries):
             item.add_marker(pytest.mark.slow)
-    items.sort(key=lambda item: LONG not in item.path.parents)
+    yield  # `-m` deselects by marker
+    if hasattr(config, "workerinput"):
+        items[:] = SCHEDULE.longest_first(items)
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> object:
+    return SCHEDULE.scheduler(config, log) if config.getoption("dist") == "loadfile" else None
 
 
 def freeze_survivors() -> None:

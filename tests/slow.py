@@ -15,13 +15,11 @@ from collections import Counter, defaultdict
 from functools import cache
 from pathlib import Path
 
-REPO = Path(__file__).parents[1]
+from tests.durations import REPO, caches_results, file_of, function_of, phases_in, read_log
+
 LIST = Path(__file__).with_name("slow.txt")
 KEPT_SECONDS = 200
 """With collection, and the phases that are too short for the log, this makes about five CPU minutes."""
-
-_DURATION = re.compile(r"^(\d+\.\d+)s (setup|call|teardown) +(.+)$", re.MULTILINE)
-_CACHE = re.compile(r"^@(functools\.)?(lru_)?cache\b|^from tests\.scenarios\.expected import", re.MULTILINE)
 
 
 def read_list(path=LIST):
@@ -40,22 +38,9 @@ def is_deselected(markers):
     return not re.search(r"\bor\b|\(", markers) and "not slow" in markers.split(" and ")
 
 
-def file_of(nodeid):
-    return nodeid.partition("::")[0]
-
-
-def function_of(nodeid):
-    return nodeid.partition("[")[0]
-
-
 def is_listed(nodeid, entries):
     """Return whether a test is slow. An entry that names no test matches nothing, and so does no harm."""
     return file_of(nodeid) in entries or function_of(nodeid) in entries
-
-
-def caches_results(file):
-    """Return whether the tests of a file share results through a cached function."""
-    return _CACHE.search((REPO / file).read_text(encoding="utf-8")) is not None
 
 
 def seconds_by_test(log, nodeids, caches=caches_results):
@@ -67,13 +52,13 @@ def seconds_by_test(log, nodeids, caches=caches_results):
     tests_in = Counter(map(file_of, nodeids))
     caching = set(filter(caches, tests_in))
     own, shared = dict.fromkeys(nodeids, 0.0), Counter()
-    for seconds, phase, nodeid in _DURATION.findall(log):
+    for nodeid, phase, seconds in phases_in(log):
         if nodeid not in own:
             continue
         if phase == "call" and file_of(nodeid) not in caching:
-            own[nodeid] += float(seconds)
+            own[nodeid] += seconds
         else:
-            shared[file_of(nodeid)] += float(seconds)
+            shared[file_of(nodeid)] += seconds
     return {nodeid: own[nodeid] + shared[file_of(nodeid)] / tests_in[file_of(nodeid)] for nodeid in nodeids}
 
 
@@ -109,13 +94,7 @@ def collect():
 def main():
     parser = argparse.ArgumentParser(prog="python -m tests.slow", description="Regenerate tests/slow.txt.")
     parser.add_argument("log", type=Path, help="the output of ./dev check --durations=0")
-    path = parser.parse_args().log
-    try:
-        log = path.read_text(encoding="utf-8", errors="replace")
-    except OSError as error:
-        parser.error(f"cannot read {path}: {error.strerror}")
-    if not _DURATION.search(log):
-        parser.error(f"{path} has no durations. Pass the output of ./dev check --durations=0")
+    log = read_log(parser, parser.parse_args().log)
     seconds = seconds_by_test(log, collect())
     entries = choose(seconds)
     header = "# Generated from measured durations by tests/slow.py. An entry that names no test is ignored."
