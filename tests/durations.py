@@ -24,9 +24,7 @@ UNLISTED_SECONDS = {"ci": 0.0, "soak": 60.0}
 """The assumed duration of a test that is not in the store, by suite."""
 
 _DURATION = re.compile(r"^(\d+\.\d+)s (setup|call|teardown) +(.+)$", re.MULTILINE)
-_CACHE = re.compile(
-    r"^@(functools\.)?(lru_)?cache\b|^from tests\.scenarios\.(expected|planted_bugs) import", re.MULTILINE
-)
+_CACHE = re.compile(r"^@(functools\.)?(lru_)?cache\b|^from tests\.scenarios\.expected import", re.MULTILINE)
 _SHARED_FIXTURE = re.compile(r"""scope=["'](module|class)["']""")
 
 

@@ -13,6 +13,7 @@ from langgraph.graph import START, MessagesState, StateGraph
 from langgraph.prebuilt import ToolNode, tools_condition
 from tests.frameworks.example_agents import EXAMPLES, FRAMEWORKS, behind_adapter, naive
 from tests.messages import raises_message
+from tests.seeds import seed_or
 
 from sagaproof import Script, ToolCall, agents
 from sagaproof._api.machine_results import RESULTS
@@ -58,7 +59,11 @@ def test_the_naive_agent_fails_with_a_minimal_example_that_replays(framework):
     assert again.value.kind == kind
 
 
-BUDGETS = [(25, 0), *(pytest.param(1000, seeded, marks=pytest.mark.soak) for seeded in (1, 2, 3))]
+BUDGETS = [
+    (25, 0),
+    pytest.param(250, seed_or(1), marks=[pytest.mark.soak, pytest.mark.seeded], id="250-fresh"),
+    *(pytest.param(1000, seed_or(1) + n, marks=pytest.mark.soak, id=f"1000-fresh+{n}") for n in (1, 2, 3)),
+]
 
 
 @pytest.mark.parametrize(("count", "seeded"), BUDGETS)

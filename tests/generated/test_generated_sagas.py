@@ -3,6 +3,7 @@
 from functools import cache
 
 import pytest
+from tests.generated import kept
 from tests.generated.operations import PIVOTS, UNDOABLE
 from tests.generated.sagas import CORRECT, PROBLEM_OF_BUG, STYLES, Saga, Step, sample
 from tests.generated.source import source_of
@@ -21,7 +22,8 @@ def assert_verdict(count, index, folder):
     if verdict.first != saga.expected:
         pytest.fail(
             f"expected {saga.expected or 'a pass'}, got {verdict.first or 'a pass'}: pytest {path}\n\n"
-            f"{source_of(saga)}\n{verdict.text}",
+            f"{source_of(saga)}\n{verdict.text}\n\n"
+            f"To keep it, add this to KEPT in test_kept_sagas.py:\n{kept.call_of(saga)}",
             pytrace=False,
         )
 
@@ -32,9 +34,11 @@ def test_saga_gets_its_verdict(index, tmp_path):
     assert_verdict(QUICK, index, tmp_path)
 
 
+# A sample starts with its most varied sagas. `./dev soak` takes the first half, and `--all` the rest.
 @pytest.mark.soak
-@pytest.mark.seeded
-@pytest.mark.parametrize("index", range(LARGE))
+@pytest.mark.parametrize(
+    "index", [pytest.param(n, marks=pytest.mark.seeded if n < LARGE / 2 else ()) for n in range(LARGE)]
+)
 def test_saga_of_the_large_sample_gets_its_verdict(index, tmp_path):
     assert_verdict(LARGE, index, tmp_path)
 
@@ -99,3 +103,8 @@ def test_quick_sample_has_every_choice_and_bug(is_correct):
 @pytest.mark.parametrize("count", [QUICK, pytest.param(LARGE, marks=pytest.mark.soak)])
 def test_sagas_are_distinct(count):
     assert len({source_of(saga) for saga in cached_sample(count, seed_or(SEED))}) == count
+
+
+def test_the_call_that_a_failure_prints_builds_the_same_saga():
+    sagas = cached_sample(QUICK, SEED)
+    assert [eval(kept.call_of(saga), {"saga": kept.saga}) for saga in sagas] == sagas

@@ -1,28 +1,19 @@
 """Combinations that are rare in a sample and easy to misjudge, reduced to the steps that matter."""
 
 import pytest
-from tests.generated.operations import PIVOTS, UNDOABLE
-from tests.generated.sagas import CORRECT, STYLES, Saga, Step
+from tests.generated.kept import saga
 from tests.generated.verdicts import verdict_of
-
-OPERATIONS = {operation.name: operation for operation in UNDOABLE + PIVOTS}
-
-
-def saga(steps, bug=CORRECT, level="basic", **style):
-    """Build a saga from "operation=value ...". A bug with a target is in the first step."""
-    pairs = [step.split("=") for step in steps.split()]
-    made = tuple(Step(OPERATIONS[name], int(value) if value.isdigit() else value) for name, value in pairs)
-    target = made[0].operation if bug == "missing-one" or bug.startswith("id") else None
-    defaults = {name: values[0] for name, values in STYLES.items()}
-    return Saga(made, **defaults | style, level=level, bug=bug, target=target)
-
 
 KEPT = {
     "a_restore_after_a_failed_model_request_has_the_value_of_the_last_tool_call": saga(
         "assign_ticket=bo assign_ticket=ada assign_ticket=bo", driver="agent-stops"
     ),
     "a_step_that_sets_the_first_value_again_is_no_swallowed_undo": saga(
-        "assign_ticket=cy assign_ticket=ada", "missing-one", ending="return-flag", driver="function-named"
+        "assign_ticket=cy assign_ticket=ada",
+        "missing-one",
+        target="assign_ticket",
+        ending="return-flag",
+        driver="function-named",
     ),
     "a_value_that_is_set_again_may_stay_while_the_pivot_is_in_doubt": saga(
         "assign_ticket=cy assign_ticket=ada assign_ticket=cy add_public_reply=Sorry"

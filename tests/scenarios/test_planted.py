@@ -15,10 +15,15 @@ from sagaproof._cli.common import Output
 from sagaproof._cli.selfcheck import run_selfcheck
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import Plan
+from sagaproof._report.build.scenario import build_scenario
+from sagaproof._report.text.card import problem_card
+from sagaproof._report.text.trace import short_trace_lines
+from sagaproof._search.campaign import Campaign
+from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.explorer import explore, replay
 from sagaproof._search.settings import Settings
-from sagaproof._selfcheck.comparison import by_single_errors
-from sagaproof._selfcheck.trials import SelfCheck, TrialStatus, run_ablation, run_trial, settings_of
+from sagaproof._selfcheck.comparison import by_single_errors, shows_in_a_run
+from sagaproof._selfcheck.trials import SelfCheck, TrialStatus, run_ablation, run_trial, settings_of, trial_of
 from sagaproof_scenarios.planted.compensation import SECOND
 from sagaproof_scenarios.planted.events import PAID
 from sagaproof_scenarios.planted.reference import Reference, Step
@@ -44,6 +49,31 @@ KNOWN_PAIRS = {
     "two-runners": "journal.append.2=pause,mail.send.1:2=422",
 }
 PAIRS = set(KNOWN_PAIRS)
+
+# A complete search reports each of these bugs as exactly one problem.
+ONLY_PROBLEM = {
+    "M01": "duplicate-write",
+    "M03": "duplicate-write",
+    "M08": "expired-key",
+    "M12": "ignored-failure",
+    "M13": "unknown-outcome",
+    "M17": "wrong-compensation-order",
+    "M24": "missing-compensation",
+    "M26": "incomplete-compensation",
+    "M35": "unhandled-cancellation",
+    "M47": "compensation-after-pivot",
+    "M50": "incomplete-escalation",
+    "M61": "blind-retry",
+    "M62": "agent-misinformed",
+    "damaged-journal": "damaged-journal",
+    "two-runners": "stale-process",
+    "stock-kept": "rows-left-behind",
+    "mail-before-commit": "pivot-before-commit",
+    "lost-update": "race",
+    "key-per-delivery": "duplicate-write",
+    "early-webhook": "early-event",
+    "broken-webhook": "lost-event",
+}
 
 STEPS = (
     (CUSTOMER,),
@@ -74,6 +104,7 @@ def test_all_bugs_are_registered_and_none_is_deferred() -> None:
     ids = {name[:3] for name in BUNDLED if name.startswith("M")}
 
     assert len(ids) == 40
+    assert ONLY_PROBLEM.keys() <= set(BUGS)
     assert {name for name, one in BUNDLED.items() if one.deferred} == DEFERRED
 
 
@@ -84,14 +115,50 @@ def test_expected_checks_exist() -> None:
         assert set(one.expect) <= known, one.id
 
 
-@pytest.mark.parametrize("name", sorted(set(BUGS) - PAIRS))
-def test_a_bug_that_needs_at_most_one_fault_is_found(name: str) -> None:
+def has_only(card, run):
+    start = card.index(run[0])
+    return card[start : start + len(run)] == run and card[start + len(run)].startswith("   result")
+
+
+def assert_short_card(problem):
+    """A problem fits on half a screen: 24 lines at 80 columns. Only its evidence can make it longer."""
+    card = problem_card(problem, width=80, verbose=False)
+
+    evidence = short_trace_lines(problem.example, width=80, room=0)
+    assert len(card) <= 24 or has_only(card, evidence)
+    assert len(card) <= 30
+    assert all(len(line) <= 80 for line in card if line.split()[0] not in ("replay", "-->"))
+    assert f"[{problem.id}]" in "\n".join(card)
+    assert problem.example.plan in card[-1]
+    with_guesses = problem.model_copy(update={"guesses": ("a", "b", "c"), "keep": "a command"})
+    card = problem_card(with_guesses, width=80, verbose=False)
+    assert len(card) <= 24 or has_only(card, evidence)
+
+
+def explored_once(name: str) -> Campaign:
+    """Explore a bug only as far as the assertions on it need."""
     one = BUNDLED[name]
-    assert one.scenario is not None
+    subject, settings = subject_of_scenario(one.scenario), settings_of(one)
+    if name in ONLY_PROBLEM:
+        return explore(subject, replace(settings, runs_max=10**6))
+    if name in PAIRS:
+        return explore(subject, replace(settings, fail_fast=True))
+    return explore(subject, settings, enough=frozenset(one.expect))
 
-    trial = run_trial(one, subject_of_scenario(one.scenario))
 
-    assert (trial.fate, trial.k) == (TrialStatus.KILLED, 0 if name in WITHOUT_A_FAULT else 1)
+@pytest.mark.parametrize("name", BUGS)
+def test_a_bug_is_found_and_named_on_a_short_card(name: str) -> None:
+    campaign = explored_once(name)
+    problems = build_scenario(Outcome(campaign)).problems
+
+    if name not in PAIRS:
+        trial = trial_of(BUNDLED[name], campaign)
+        assert (trial.fate, trial.k) == (TrialStatus.KILLED, 0 if name in WITHOUT_A_FAULT else 1)
+    if name in ONLY_PROBLEM:
+        assert campaign.errors == []
+        assert [problem.id for problem in problems] == [ONLY_PROBLEM[name]]
+    if shows_in_a_run(BUNDLED[name], subject_of_scenario(BUNDLED[name].scenario)):
+        assert_short_card(problems[0])
 
 
 @pytest.mark.parametrize(

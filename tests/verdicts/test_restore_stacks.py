@@ -67,6 +67,7 @@ def test_a_correct_stack_passes(steps, has_keys):
 
 
 @pytest.mark.soak
+@pytest.mark.enumeration
 @pytest.mark.parametrize("has_keys", [True, False])
 def test_every_correct_stack_of_four_steps_passes(has_keys):
     for rest in itertools.product(["open", "pending", "solved", CREDIT], repeat=3):

@@ -62,7 +62,11 @@ def run_trial(planted: Planted, subject: Subject, *, families: tuple[str, ...] =
     """Explore one planted bug or control. `families` further restricts its fault families."""
     assert planted.scenario is not None
     settings = settings_of(planted, families)
-    campaign = explore(subject, settings, enough=frozenset(planted.expect))
+    return trial_of(planted, explore(subject, settings, enough=frozenset(planted.expect)))
+
+
+def trial_of(planted: Planted, campaign: Campaign) -> Trial:
+    """Judge the campaign of a planted bug or a control."""
     fired = _fired(campaign)
     meant = [plan for slug, plan in fired.items() if slug in planted.expect]
     plan = min(meant, key=len, default=None)

@@ -3,6 +3,7 @@
 import pytest
 from hypothesis import seed, settings
 from tests.harness.machine.first_drafts import ORDER, PIVOT, STORIES, SWALLOWED, Careful, Draft, machine_of
+from tests.seeds import soak_seeds
 
 from sagaproof import Script, ToolCall
 from sagaproof._api.machine_results import RESULTS
@@ -14,9 +15,7 @@ from sagaproof.machine import OtherWrite
 
 DEFAULT = settings(**PROFILES["default"], database=None, derandomize=False)
 
-each_seed = pytest.mark.parametrize(
-    "seeded", [1, *(pytest.param(n, marks=pytest.mark.soak) for n in range(2, 6))]
-)
+each_seed = pytest.mark.parametrize("seeded", [1, *soak_seeds(4)])
 each_story = pytest.mark.parametrize("story", STORIES)
 each_bug = pytest.mark.parametrize("bug", [ORDER, PIVOT, SWALLOWED])
 

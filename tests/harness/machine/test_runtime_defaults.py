@@ -2,6 +2,7 @@
 
 import pytest
 from hypothesis import seed, settings
+from tests.seeds import soak_seeds
 
 from sagaproof import AgentMachine, Script, ToolCall, explore
 from sagaproof._api.machine_results import RESULTS
@@ -23,7 +24,7 @@ def resume(world):
     return Runtime(TOOLS, journal=world.journal).resume("ticket-9104")
 
 
-@pytest.mark.parametrize("seeded", [1, *(pytest.param(n, marks=pytest.mark.soak) for n in range(2, 6))])
+@pytest.mark.parametrize("seeded", [1, *soak_seeds(4)])
 @pytest.mark.parametrize("recover", [None, resume], ids=["one process", "with crashes"])
 def test_it_passes_a_default_machine(recover, seeded):
     # No schema says which statuses the service accepts.

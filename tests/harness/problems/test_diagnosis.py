@@ -11,36 +11,6 @@ from sagaproof_scenarios.planted.steps import BOOKING, CUSTOMER, FULL, MAIL, MAI
 
 
 @pytest.mark.parametrize(
-    ("name", "problem"),
-    [
-        ("M01", "duplicate-write"),
-        ("M03", "duplicate-write"),
-        ("M08", "expired-key"),
-        ("M12", "ignored-failure"),
-        ("M13", "unknown-outcome"),
-        ("M17", "wrong-compensation-order"),
-        ("M24", "missing-compensation"),
-        ("M26", "incomplete-compensation"),
-        ("M35", "unhandled-cancellation"),
-        ("M47", "compensation-after-pivot"),
-        ("M50", "incomplete-escalation"),
-        ("M61", "blind-retry"),
-        ("M62", "agent-misinformed"),
-        ("damaged-journal", "damaged-journal"),
-        ("two-runners", "stale-process"),
-        ("stock-kept", "rows-left-behind"),
-        ("mail-before-commit", "pivot-before-commit"),
-        ("lost-update", "race"),
-        ("key-per-delivery", "duplicate-write"),
-        ("early-webhook", "early-event"),
-        ("broken-webhook", "lost-event"),
-    ],
-)
-def test_a_planted_bug_is_one_problem_that_names_it(name, problem):
-    assert problems_at(name, "strict") == [problem]
-
-
-@pytest.mark.parametrize(
     ("one", "other", "steps", "problems"),
     [
         (keys.NewKeyEachTry, compensation.OldestFirst, FULL, ["duplicate-write", "wrong-compensation-order"]),
