@@ -13,7 +13,7 @@ from tests.campaigns import error_of, explored, found
 from tests.dialects.support import CARD, billing, hubspot, speaking
 from tests.messages import assert_any_message, assert_message, raises_message
 
-from sagaproof import AgentMachine, explore, observed, operation
+from sagaproof import AgentMachine, Script, ToolCall, explore, observed, operation
 from sagaproof._api.registry import systems
 from sagaproof.dialects import Dialect
 from sagaproof.errors import LeakError, UsageError
@@ -218,16 +218,9 @@ def test_a_machine_takes_dialects():
         dialects: ClassVar = DIALECTS
         options: ClassVar = {"faults": 0}
 
-    quick = settings(
-        max_examples=30,
-        derandomize=True,
-        database=None,
-        deadline=None,
-        report_multiple_bugs=False,
-        stateful_step_count=4,
-    )
+    script = Script("pay", (ToolCall("pay", {"amount": 900}, "c1"),), give_up_after=1)
     with pytest.raises(AssertionError, match=r"billing\.charge .*\[missing-compensation\]"):
-        run_state_machine_as_test(Machine, settings=quick)
+        Machine.replay(script)
 
 
 @pytest.mark.parametrize("options", [{"crash": "real"}, {"workers": 2}])

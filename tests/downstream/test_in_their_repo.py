@@ -36,7 +36,7 @@ PYTHONS = pythons()
 
 
 def releases(in_ci):
-    """Every Python here. CI runs the one at index `in_ci`, and `./dev soak` the others."""
+    """Every Python here. CI runs the one at index `in_ci`, and `./dev soak --all` the others."""
     chosen = [*PYTHONS][in_ci]
     return [
         pytest.param(one, marks=pytest.mark.integration if one == chosen else pytest.mark.soak)
