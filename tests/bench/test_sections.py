@@ -7,6 +7,7 @@ from tests.bench import existing_tests, page
 from tests.bench.audit import Suite
 from tests.bench.provenance import REPO
 from tests.bench.sections import TABLES, module_of
+from tests.stdlib_patches import patch_for_sagaproof
 
 pytestmark = pytest.mark.soak
 
@@ -72,7 +73,7 @@ def test_only_one_session_of_a_pair_has_the_plugin(monkeypatch):
     def with_help(command, **options):
         outputs.append(run([*command, "--help"], **options).stdout)
 
-    monkeypatch.setattr(plugin.subprocess, "run", with_help)
+    patch_for_sagaproof(monkeypatch, plugin.subprocess, "run", with_help)
     measured("plugin", pairs=2)
 
     assert [b"--saga-audit" in output for output in outputs[1:]] == [True, False, False, True]

@@ -25,6 +25,7 @@ from langsmith.utils import tracing_is_enabled
 from mcp.server.mcpserver import MCPServer
 from pydantic import BaseModel
 from tests.messages import raises_message
+from tests.stdlib_patches import patch_for_sagaproof
 
 from sagaproof import AfterRestart, Answer, Plan, Scenario, Script, ToolCall, agents
 from sagaproof._api.subjects import subject_of_scenario
@@ -613,7 +614,7 @@ def test_unsupported_framework_is_explained(monkeypatch, version):
             raise metadata.PackageNotFoundError(name)
         return version
 
-    monkeypatch.setattr(metadata, "version", installed)
+    patch_for_sagaproof(monkeypatch, metadata, "version", installed)
     monkeypatch.delattr(pydantic_ai, "DeferredToolRequests")
     monkeypatch.delitem(sys.modules, "sagaproof._drivers.frameworks.pydantic_ai", raising=False)
     with raises_message(

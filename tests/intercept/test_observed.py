@@ -28,6 +28,7 @@ import stripe
 import urllib3
 from tests.intercept.support import Shop, explored, findings, serving
 from tests.messages import assert_any_message, assert_message, raises_message
+from tests.stdlib_patches import patch_for_sagaproof
 
 from sagaproof import observed, write
 from sagaproof._report.build.scenario import build
@@ -236,7 +237,7 @@ def test_concurrent_calls_to_a_server_give_the_same_history_in_every_run(monkeyp
         """On Python 3.14, a task does not suspend if its thread has finished already."""
         return function(*args) if next(calls) % 5 == 0 else await to_thread(function, *args)
 
-    monkeypatch.setattr(asyncio, "to_thread", sometimes_quick)
+    patch_for_sagaproof(monkeypatch, asyncio, "to_thread", sometimes_quick)
 
     async def saga(send):
         async def two(sku):

@@ -202,10 +202,11 @@ class Example:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(textwrap.dedent(text).lstrip("\n"), encoding="utf-8")
 
-    def run(self, *args: str, apart: bool = False, all_plugins: bool = False) -> Ran:
+    def run(self, *args: str, apart: bool = False, all_plugins: bool = False, ctrl_c: bool = False) -> Ran:
         """Run pytest with this plugin alone, or `apart`: in its own process, beside the installed plugins.
 
-        Plugins that are slow to import and that no test here uses are loaded only with `all_plugins`.
+        Plugins that are slow to import and that no test here uses are loaded only with `all_plugins`. With
+        `ctrl_c`, an interrupt ends only the nested run.
         """
         if apart:
             self._monkeypatch.delenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", raising=False)
@@ -213,7 +214,7 @@ class Example:
             result = self.pytester.runpytest_subprocess(*_AMONG_OTHERS, *blocked, *args)
         else:
             self.pytester.syspathinsert()
-            result = self.pytester.runpytest_inprocess(*_ALONE, *args)
+            result = self.pytester.runpytest_inprocess(*_ALONE, *args, no_reraise_ctrlc=ctrl_c)
         return Ran(result, self.path)
 
     def command(self, *args: str) -> Ran:

@@ -9,12 +9,13 @@ import sys
 import threading
 import time
 import urllib.request
-from pathlib import Path, PureWindowsPath
+from pathlib import PureWindowsPath
 from types import SimpleNamespace
 
 import pytest
 from tests.campaigns import explored
 from tests.messages import raises_message
+from tests.stdlib_patches import patch_for_sagaproof
 
 from sagaproof import explore
 from sagaproof._drivers.callable import CallableDriver
@@ -86,7 +87,7 @@ def test_without_alarm_and_fork():
 
 
 def test_workers_need_fork(monkeypatch):
-    monkeypatch.setattr("multiprocessing.get_all_start_methods", lambda: ["spawn"])
+    patch_for_sagaproof(monkeypatch, "multiprocessing.get_all_start_methods", lambda: ["spawn"])
     with raises_message(UsageError, "workers=2"):
         ForkPool(2, None)
 
@@ -158,7 +159,7 @@ def test_a_command_may_differ_in_temporary_windows_paths(monkeypatch, paths, wor
 @pytest.fixture
 def no_thread_statistics(monkeypatch):
     """Like macOS, have neither /proc nor a CPU clock for each thread."""
-    monkeypatch.setattr(cpu_time, "Path", lambda path: Path("/nowhere" + path))
+    monkeypatch.setattr(cpu_time, "_numbers_in", lambda _: [])
     monkeypatch.setattr(cpu_time, "sys", SimpleNamespace(platform="darwin"))
     monkeypatch.delattr(time, "pthread_getcpuclockid", raising=False)
 

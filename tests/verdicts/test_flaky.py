@@ -94,7 +94,7 @@ print("applied-once" in [one.check for one in campaign.findings], "flaky" in str
 def test_patience_leaves_out_the_time_that_a_thread_waited_for_a_processor(monkeypatch):
     now, waited = [0.0], [5.0]
     monkeypatch.setattr(cpu_time.real_time, "monotonic", lambda: now[0])
-    monkeypatch.setattr(cpu_time, "cpu_times", lambda _: cpu_time.CpuTimes(0.0, waited[0]))
+    monkeypatch.setattr(cpu_time, "_statistics", lambda *_: cpu_time.CpuTimes(0.0, waited[0]))
     patience = cpu_time.CpuAwareStopwatch()
     assert patience.elapsed() == 0
     now[0], waited[0] = 3.0, 7.5

@@ -19,6 +19,7 @@ from sagaproof._intercept.function_calls import calling_frame
 from sagaproof._intercept.mocks.origins import origin_of
 from sagaproof._intercept.mocks.patches import mock_libraries
 from sagaproof._sandbox.call_sites import frames_of, is_foreign
+from sagaproof._sandbox.finalizers import is_finalizing
 from sagaproof._sandbox.patching import ImportWatcher, Patches
 from sagaproof._wire.messages import Response, Target
 from sagaproof._wire.normalize import is_mock
@@ -124,6 +125,8 @@ class FailureWatcher:
             sys.setprofile(None)
 
     def _profile(self, frame: FrameType, event: str, value: Any) -> None:
+        if is_finalizing():
+            return
         self._events += 1
         if self._unwound and (error := sys.exception()) is not None:
             # A profile function gets no exception. The next handler has it, and its traceback the frame.

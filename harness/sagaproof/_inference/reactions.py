@@ -20,6 +20,7 @@ from sagaproof._intercept.mocks.source_calls import call_at
 from sagaproof._intercept.mocks.transports import is_transport
 from sagaproof._model.fault import ERROR_PAGE, Fault
 from sagaproof._sandbox.call_sites import frames_of, is_in_foreign_module, is_of_user
+from sagaproof._sandbox.finalizers import is_finalizing
 from sagaproof._sandbox.patching import Patches
 from sagaproof._wire.normalize import is_mock
 
@@ -148,7 +149,7 @@ class Reactions:
             sys.settrace(self._trace_call)
 
     def _print(self, original: Callable[..., None], /, *values: object, **options: Any) -> None:
-        if self._is_watching and (caller := calling_frame()) is not None:
+        if self._is_watching and not is_finalizing() and (caller := calling_frame()) is not None:
             self._note(caller, "", {"values": values})
         original(*values, **options)
 
@@ -162,6 +163,8 @@ class Reactions:
     def _trace_call(self, frame: FrameType, _event: str, _argument: Any) -> Any:
         if not self._is_watching:
             sys.settrace(None)  # an adopted thread outlives the run
+            return None
+        if is_finalizing():
             return None
         if not is_in_foreign_module(frame):
             code = frame.f_code

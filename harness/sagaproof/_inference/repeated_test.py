@@ -18,6 +18,8 @@ from sagaproof._sandbox import real_time
 from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.call_sites import site_of_frame, stacks
 from sagaproof._sandbox.containment import Containment
+from sagaproof._sandbox.cpu_time import CpuLedger, lost_to_load
+from sagaproof._sandbox.ctrl_c import CtrlC
 from sagaproof._sandbox.file_changes import UserFiles
 from sagaproof._sandbox.interrupts import raise_in, wakeable
 from sagaproof._sandbox.watchdog import ThreadAlarm
@@ -56,6 +58,7 @@ class RepeatedTest(PlainRuns):
         self._first_s: float | None = None
         self._containment = containment
         self._thread = threading.get_ident()
+        self._cpu = CpuLedger()
         self._left_s = float("inf")
         """How much longer the current run may take outside its saga."""
 
@@ -92,7 +95,8 @@ class RepeatedTest(PlainRuns):
             limit_s = max(_LEAST_LIMIT_S, _SLOWDOWN_MAX * self._first_s)
         began, self._left_s = real_time.monotonic(), limit_s
         try:
-            super().run(counted)
+            with CtrlC().kept():
+                super().run(counted)
         finally:
             self._left_s = float("inf")
             if self._first_s is None:
@@ -106,8 +110,9 @@ class RepeatedTest(PlainRuns):
 
     def _tick(self, _: FrameType | None) -> None:
         # A saga has its own watchdog, and blocking there is a problem.
+        before, after = self._cpu.total, self._cpu.update()
         if run_of_thread(self._thread) is None:
-            self._left_s -= _TICK_S
+            self._left_s -= _TICK_S - lost_to_load(before, after, _TICK_S)
         if self._left_s >= 0:
             return
         site = site_of_frame(stacks()[self._thread])

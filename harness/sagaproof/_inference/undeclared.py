@@ -23,7 +23,7 @@ from sagaproof._intercept.failures.construction import construct
 from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._intercept.failures.handlers import caught_classes
 from sagaproof._intercept.failures.libraries import library_of
-from sagaproof._intercept.function_calls import calling_frame
+from sagaproof._intercept.function_calls import calling_frame, without_stack
 from sagaproof._intercept.interceptors import Result
 from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._model.event import Called
@@ -256,8 +256,9 @@ class UndeclaredServices(Dispatcher):
             self._arguments.append(arguments)
             is_queued = is_in_queued_task()
             is_deferred = is_queued and self._watcher.is_in_enqueued_task()
+            kept = without_stack(request)
             self._calls[id(arguments)] = Call(
-                address, path, route, request, plain(request.params), callers, is_queued, is_deferred, ids
+                address, path, route, kept, plain(request.params), callers, is_queued, is_deferred, ids
             )
         return decoded
 

@@ -33,6 +33,7 @@ from sagaproof._model.operation import Operation
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.point import Phase, Point
 from sagaproof._sandbox.call_sites import caller_places, caller_site, site_of
+from sagaproof._sandbox.finalizers import is_finalizing
 from sagaproof._sandbox.greenlet_bridge import bridged
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._world.delivery import Delivery
@@ -145,6 +146,7 @@ class Gate:
         self, system: System, delivery: Delivery, timeout_s: float | None = None, *, blocks: bool = False
     ) -> Reply:
         """Admit, resolve and reply without releasing the lock, unless the caller has to wait."""
+        _refuse_finalizer(delivery)
         self.step()
         self._deliver_events()
         with self._lock:
@@ -166,6 +168,7 @@ class Gate:
 
         A caller that `awaits` its response has to await `step_async` first.
         """
+        _refuse_finalizer(delivery)
         if not awaits:
             self.step()
         self._deliver_events()
@@ -646,6 +649,12 @@ class Gate:
             hooks.on_pause(admission.point)
         elif fault.delays and not admission.awaits and hooks.delay is not None:
             hooks.delay.give_way()
+
+
+def _refuse_finalizer(delivery: Delivery) -> None:
+    if is_finalizing():
+        msg = f"{delivery.operation}: a call from a finalizer during a garbage collection is part of no run"
+        raise ConnectionRefusedError(msg)
 
 
 def _has_stack_for(frames: int) -> bool:

@@ -16,7 +16,9 @@ from typing import Any, Final, NoReturn, TypeAlias
 from sagaproof._intercept.cassettes import played
 from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._intercept.tagging import tags_of
+from sagaproof._sandbox.finalizers import is_finalizing
 from sagaproof._sandbox.greenlet_bridge import wait
+from sagaproof._sandbox.stdlib_patches import acts_for_user
 from sagaproof._wire.http1 import message_bytes, received
 from sagaproof._wire.messages import Failure, Request, Response, Target, Truncated
 from sagaproof._wire.observed import NotMocked
@@ -74,6 +76,11 @@ def is_forwarding() -> bool:
     return _current.get() is not None
 
 
+def is_exempt() -> bool:
+    """Whether the caller's calls are not intercepted, because it is forwarding or is a finalizer."""
+    return is_forwarding() or is_finalizing()
+
+
 def refuse_remote(host: str) -> None:
     """Raise `NotMocked` if a connection to this host would carry a forwarded request off this machine."""
     if not _in_flight or is_loopback(host):
@@ -96,6 +103,7 @@ def _refuse(state: _Forward, host: str) -> NoReturn:
     raise NotMocked(host)
 
 
+@acts_for_user
 def send_over_socket(request: Request) -> Response | Failure:
     """Send a request to a loopback server or a fake socket, unless a cassette has its response."""
     if (recorded := played(request)) is not None:

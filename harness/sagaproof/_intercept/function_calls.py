@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
-from types import FrameType, FunctionType
+from types import FrameType, FunctionType, SimpleNamespace
 from typing import Any, Final, NamedTuple
 
 from sagaproof._intercept.failures import Client, client_of
@@ -150,6 +150,15 @@ class FunctionCall(NamedTuple):
 def _call_behind(request: Request) -> FunctionCall | None:
     call = getattr(request.send, "__self__", None)
     return call if isinstance(call, FunctionCall) else None
+
+
+def without_stack(request: Request) -> Request:
+    """Return a request that can be kept after its run. A frame would keep the pools of its stack alive."""
+    call = _call_behind(request)
+    if call is None or call.caller is None:
+        return request
+    module: Any = SimpleNamespace(f_globals=call.caller.f_globals)  # all that `client` needs of the caller
+    return request._replace(send=call._replace(caller=module).send)
 
 
 def evidence_for(request: Request) -> dict[str, list[str]]:

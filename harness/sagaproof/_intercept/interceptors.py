@@ -9,7 +9,8 @@ from importlib import import_module
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
-from sagaproof._intercept.forwarding import is_forwarding
+from sagaproof._intercept.forwarding import is_exempt
+from sagaproof._sandbox.finalizers import watching_finalizers
 from sagaproof._sandbox.patching import ImportWatcher, Patches
 from sagaproof._wire.messages import SMTP, Outcome, Request, Target
 from sagaproof.errors import UsageError
@@ -105,6 +106,7 @@ def intercepting(
         def install(library: ModuleType) -> None:
             import_module(f"{__package__}.clients.{_INTERCEPTORS[library.__name__]}").install(library, stack)
 
+        stack.enter_context(watching_finalizers())
         stack.callback(PATCHES.restore)
         stack.enter_context(ImportWatcher(list(_INTERCEPTORS), install))
         stack.callback(RUN_STATE.clear)
@@ -135,7 +137,7 @@ def handler_for(
     handlers = _smtp_servers if target.scheme == SMTP else _active
     if (
         handlers
-        and not is_forwarding()
+        and not is_exempt()
         and handlers[0].wants(target, endpoint, is_own_app=is_own_app, is_mock=is_mock)
     ):
         return handlers[0]

@@ -13,7 +13,7 @@ from unittest import mock
 
 from sagaproof._inject.reply import Reply
 from sagaproof._intercept.failures import Client
-from sagaproof._intercept.forwarding import is_forwarding
+from sagaproof._intercept.forwarding import is_exempt
 from sagaproof._intercept.function_calls import FunctionCall, calling_frame, is_awaitable
 from sagaproof._intercept.mocks.calls import observers
 from sagaproof._intercept.mocks.effects import is_accessor
@@ -23,6 +23,7 @@ from sagaproof._intercept.secret_arguments import with_secret_arguments
 from sagaproof._model.field_paths import read_path
 from sagaproof._sandbox.call_sites import caller_site, frames_of, is_foreign, is_of_user
 from sagaproof._sandbox.patching import Around, hooked
+from sagaproof._sandbox.stdlib_patches import without_switch
 from sagaproof._wire.dialect import outcome_of
 from sagaproof._wire.messages import Request, Response, Returned, Target
 from sagaproof._wire.normalize import is_mock
@@ -90,7 +91,7 @@ class _Service:
 
         def handle(instance: object, method: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
             __tracebackhide__ = True
-            if is_forwarding():
+            if is_exempt():
                 return method(*args, **kwargs)
             is_async = inspect.iscoroutinefunction(member)
             real = _real_client(function, holder)
@@ -117,7 +118,8 @@ class _Service:
         for name, (holder, attribute) in self._places.items():
             # The test may patch the method while the saga runs, so it is looked up now.
             find = getattr if is_mock(holder) else inspect.getattr_static
-            if find(holder, attribute, None) is called or _is_on_instance(called, holder, attribute):
+            member = without_switch(find(holder, attribute, None))
+            if member is called or _is_on_instance(called, holder, attribute):
                 return partial(self._call_mock, name, holder)
         for parent, steps in ancestry(called):
             has_its_spec = inspect.isclass(self._owner) and isinstance(parent, self._owner)

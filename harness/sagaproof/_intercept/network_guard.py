@@ -28,6 +28,7 @@ from sagaproof._intercept.socket_addresses import (
 )
 from sagaproof._sandbox.audit_hook import listen
 from sagaproof._sandbox.call_sites import caller_site
+from sagaproof._sandbox.finalizers import is_finalizing
 from sagaproof._sandbox.patching import Around, patched_type
 from sagaproof.errors import LeakError, UsageError
 
@@ -93,7 +94,7 @@ class LeakGuard:
         own = normal(socket.gethostname())
         self._own_names = frozenset({own, own.partition(".")[0]})
         if self._allowed:
-            self._resolve = socket.getaddrinfo
+            self._resolve = vars(socket)["getaddrinfo"]  # which may be the patch of a test
             self._patch.start()
         loopback_aliases()  # before a test can patch `open`
         listen(WATCHED, _watch)
@@ -123,6 +124,7 @@ class LeakGuard:
         is_offline = any(
             leak.host == target.host for guard in _active if guard.is_outer for leak in guard.leaks
         )
+        is_offline = is_offline or is_finalizing()  # it is blocked all the same, but no run is to blame
         leak = Leak(*target, caller_site() or self._sites.get(target.host, ""))
         if leak not in self.leaks and not is_offline:
             self.leaks.append(leak)

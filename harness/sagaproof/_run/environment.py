@@ -27,6 +27,8 @@ from sagaproof._run.unintercepted_writes import traffic_gap
 from sagaproof._sandbox.active_run import OnIdle, run_of_thread
 from sagaproof._sandbox.background_tasks import BackgroundTasks
 from sagaproof._sandbox.containment import active_containment
+from sagaproof._sandbox.ctrl_c import CtrlC
+from sagaproof._sandbox.finalizers import is_finalizing
 from sagaproof._sandbox.leftover_threads import ThreadsOfRun
 from sagaproof._sandbox.quiet_output import Quiet
 from sagaproof._sandbox.randomness import Randomness
@@ -128,6 +130,7 @@ class Environment:
         self._process_start = 0
         self._randomness = Randomness(self._may_draw_conversation_id)
         self._watchdog = Watchdog(limits.real_s_max)
+        self.ctrl_c = CtrlC(self._watchdog.stop_soon)
         self._threads = ThreadsOfRun()
         self._stack = ExitStack()
         self._disproved: set[str] = set()
@@ -219,7 +222,7 @@ class Environment:
 
     def is_in_saga(self) -> bool:
         """Return whether the calling thread works for the saga of a run, and not for its set-up."""
-        return run_of_thread() is not None and not self._is_preparing_agent
+        return run_of_thread() is not None and not self._is_preparing_agent and not is_finalizing()
 
     def _may_draw_conversation_id(self) -> bool:
         if not self.has_new_conversation_ids or not self.is_in_saga():
@@ -281,7 +284,12 @@ class Environment:
     @contextmanager
     def suspended(self) -> Iterator[None]:
         """Leave the sandbox in the middle of a process, for code that is not part of the run."""
-        with self._watchdog.suspended(), self._time.suspended(), self._randomness.suspended():
+        with (
+            self.ctrl_c.suspended(),
+            self._watchdog.suspended(),
+            self._time.suspended(),
+            self._randomness.suspended(),
+        ):
             self.quiet.end()
             try:
                 yield

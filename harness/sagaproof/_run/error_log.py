@@ -14,6 +14,7 @@ from sagaproof._intercept.world_handle import WorldHandle, escalate_by_log
 from sagaproof._model.event import Logged
 from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.call_sites import caller_site, is_foreign, is_of_user, with_slashes
+from sagaproof._sandbox.finalizers import is_finalizing
 from sagaproof._sandbox.patching import Patches
 
 _STANDARD_FIELDS: Final = frozenset({*vars(logging.makeLogRecord({})), "message", "asctime"})
@@ -52,7 +53,7 @@ class ErrorLog:
         return records
 
     def _handle(self, original: Callable[..., Any], logger: logging.Logger, record: logging.LogRecord) -> Any:
-        is_error = (record.levelno or 0) >= logging.ERROR and self._is_of_saga(record)
+        is_error = (record.levelno or 0) >= logging.ERROR and not is_finalizing() and self._is_of_saga(record)
         if is_error and _LOG_DESK in with_slashes(str(record.pathname)):
             # The runtime's default desk logs whole cases. Each is an escalation, as on any other desk.
             escalate_by_log(self._world, self._text(_message(record)))

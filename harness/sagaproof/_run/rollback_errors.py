@@ -22,6 +22,7 @@ from sagaproof._model.operation import EffectClass
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
 from sagaproof._sandbox.call_sites import is_of_user, place
+from sagaproof._sandbox.finalizers import is_finalizing
 from sagaproof._world.world import World
 
 _RAISE: Final = dis.opmap["RAISE_VARARGS"]
@@ -93,7 +94,7 @@ class _Tracer:
             threading.settrace(thread_trace)
 
     def _trace(self, frame: FrameType, event: str, argument: Any) -> Any:
-        if not self._is_active or not is_of_user(frame):
+        if not self._is_active or not is_of_user(frame) or is_finalizing():
             return None
         if event == "line":
             self.places.add(place(frame))

@@ -127,7 +127,7 @@ class Runner:
         host.around_body = partial(self._env.databases.in_test, self.world, host.runs.fixture)
         self._reset(Script("set-up"), EMPTY)
         try:
-            with self._env.setting_up():
+            with self._env.ctrl_c.kept(), self._env.setting_up():
                 host.prepare(self._env.adopt_thread)
         finally:
             self._env.raise_leak()
@@ -312,9 +312,10 @@ class Runner:
         return first, second, not normalizer.learn(first_values, second_values)
 
     def _run_once(self, script: Script, supervisor: Supervisor, fault_free: History | None) -> History:
-        if self._host is None:
-            return self._run_alone(script, supervisor, fault_free)
-        return self._run_in_test(self._host, script, supervisor, fault_free)
+        with self._env.ctrl_c.kept():
+            if self._host is None:
+                return self._run_alone(script, supervisor, fault_free)
+            return self._run_in_test(self._host, script, supervisor, fault_free)
 
     def _serial_runs(
         self, history: History, run_once: Callable[[Script, Supervisor, None], History]

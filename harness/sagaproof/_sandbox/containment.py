@@ -27,6 +27,7 @@ from weakref import WeakSet
 from sagaproof._sandbox.audit_hook import listening
 from sagaproof._sandbox.call_sites import caller_site, frames_of, is_foreign
 from sagaproof._sandbox.file_changes import FILE_EVENTS, REMOVE, Change, UserFiles
+from sagaproof._sandbox.finalizers import is_finalizing
 from sagaproof._sandbox.interrupts import WAKE_UP, SagaStopped
 from sagaproof._sandbox.patching import ImportWatcher, Patches, patched_type
 
@@ -156,7 +157,8 @@ class Containment:
             self.late_attempts[text] = None
             raise SystemExit  # which ends a thread quietly
         self.attempts[text] = None
-        if self._on_stop is None:  # pytest goes on with a teardown only after an `Exception`
+        # pytest goes on with a teardown only after an `Exception`, and a finalizer is no part of the run.
+        if self._on_stop is None or is_finalizing():
             raise PermissionError(errno.EPERM, f"sagaproof has stopped an attempt to {what}")
         self._on_stop(text)
         raise SagaStopped(f"tried to {text}")

@@ -17,6 +17,7 @@ from contextlib import contextmanager
 from typing import Any, Final, Self
 
 from sagaproof._sandbox.call_sites import frames_of, is_of_user
+from sagaproof._sandbox.finalizers import is_finalizing
 
 _SEED: Final = 20260105
 _GENERATORS: Final = frozenset({__name__, "random", "secrets", "uuid"})
@@ -39,7 +40,7 @@ class Randomness:
         self._seed = _SEED
 
     def __enter__(self) -> Self:
-        self._urandom = os.urandom
+        self._urandom = vars(os)["urandom"]  # which may be the patch of a test
         self._state = random.getstate()
         os.urandom = self._bytes
         random._urandom = self._bytes  # type: ignore[attr-defined]  # noqa: SLF001  # what SystemRandom draws from
@@ -89,7 +90,7 @@ class Randomness:
             self._running = was_running
 
     def _bytes(self, size: int, /) -> bytes:
-        if not self._running or self._is_exempt():
+        if not self._running or is_finalizing() or self._is_exempt():
             return self._urandom(size)
         return self._source(_drawing_library()).randbytes(size)
 

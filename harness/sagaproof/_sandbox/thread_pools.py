@@ -60,7 +60,8 @@ class Job:
 
     def __init__(self, run: ActiveRun, pool: ThreadPoolExecutor, loop: object) -> None:
         self.run = run
-        self.pool = pool
+        self.pool: ThreadPoolExecutor | None = pool
+        """None once the job has ended. The workers of a pool end only when nothing refers to it."""
         self.loop = loop
         self.thread: threading.Thread | None = None
         self._number = next(_numbers)
@@ -106,6 +107,7 @@ class Job:
         with _changed:
             if self in _pending:
                 _pending.remove(self)
+            self.pool = None
             _changed.notify_all()
 
     def hold(self, start: Callable[[], object]) -> None:
@@ -220,16 +222,16 @@ def jobs_about_to_start(run: ActiveRun | None) -> bool:
     return any(_has_free_worker(pool) for pool in {job.pool for job in jobs if job.thread is None})
 
 
-def _has_free_worker(pool: ThreadPoolExecutor) -> bool:
+def _has_free_worker(pool: ThreadPoolExecutor | None) -> bool:
     """A pool may leave work queued although it has fewer than `max_workers` threads, so count the threads."""
     running = sum(job.pool is pool and job.thread is not None for job in pending_jobs())
-    return running < len(pool._threads)  # noqa: SLF001
+    return pool is not None and running < len(pool._threads)  # noqa: SLF001
 
 
 @contextmanager
 def pools_follow_runs() -> Iterator[None]:
     """Patch `ThreadPoolExecutor.submit`. Work submitted from outside a run is left alone."""
-    original: Callable[..., Future[Any]] = ThreadPoolExecutor.submit
+    original: Callable[..., Future[Any]] = vars(ThreadPoolExecutor)["submit"]
 
     @wraps(original)
     def submit(pool: ThreadPoolExecutor, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
@@ -240,16 +242,18 @@ def pools_follow_runs() -> Iterator[None]:
         is_awaited = caller.f_code.co_name == "run_in_executor" and "self" in caller.f_locals
         job = Job(run, pool, caller.f_locals["self"] if is_awaited else None)
         if not _lockstep:
-            return start(job, fn, *args, **kwargs)
+            return start(job, pool, fn, *args, **kwargs)
         started: list[Future[Any]] = []
-        job.hold(lambda: started.append(start(job, fn, *args, **kwargs)))
+        job.hold(lambda: started.append(start(job, pool, fn, *args, **kwargs)))
         return started[0]
 
-    def start(job: Job, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
+    def start(
+        job: Job, pool: ThreadPoolExecutor, fn: Callable[..., Any], /, *args: Any, **kwargs: Any
+    ) -> Future[Any]:
         with _changed:
             _pending.append(job)
         try:
-            future = original(job.pool, job.call, fn, *args, **kwargs)
+            future = original(pool, job.call, fn, *args, **kwargs)
         except BaseException:
             job.end()
             raise

@@ -27,8 +27,10 @@ from sagaproof._sandbox.active_run import (
     run_of_thread,
 )
 from sagaproof._sandbox.call_sites import caller_site
+from sagaproof._sandbox.finalizers import is_finalizing
 from sagaproof._sandbox.idle_threads import loop_thread_of
 from sagaproof._sandbox.interrupts import SagaStopped
+from sagaproof._sandbox.stdlib_patches import is_patched
 from sagaproof._sandbox.thread_pools import current_job, pending_jobs, pools_follow_runs
 from sagaproof._sandbox.time_imports import Rebinding
 from sagaproof._sandbox.user_loops import loops_follow_runs, switch_loops
@@ -83,8 +85,10 @@ class VirtualTime:
         self._patches.close()
 
     def _replace_functions(self, patches: ExitStack) -> None:
-        before = {name: unfrozen(name, getattr(time, name)) for name in real_time.NAMES}
-        stand_ins = {name: getattr(_FUNCTIONS, name) for name in real_time.NAMES}
+        # A clock that the test has patched stays. A patched `sleep` only saves time, as virtual time does.
+        names = [name for name in real_time.NAMES if name == "sleep" or not is_patched(time, name)]
+        before = {name: unfrozen(name, getattr(time, name)) for name in names}
+        stand_ins = {name: getattr(_FUNCTIONS, name) for name in names}
         real = ModuleType("time", time.__doc__)
         vars(real).update(vars(time), **before)
         self._rebinding = Rebinding({before[name]: stand_ins[name] for name in before}, real)
@@ -201,6 +205,8 @@ class _Functions:
         run = run_of_thread()
         if run is None:
             real_time.sleep(length)
+            return
+        if is_finalizing():
             return
         clock = run.clock
         has_threads = get_ident() != run.owner or threading.active_count() > run.thread_count

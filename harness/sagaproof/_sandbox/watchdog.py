@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple, Self
 
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.call_sites import frames_of, is_of_user, site_of_frame, stacks
-from sagaproof._sandbox.cpu_time import CpuTimes, cpu_times
+from sagaproof._sandbox.cpu_time import CpuLedger, CpuTimes, lost_to_load
 from sagaproof._sandbox.idle_threads import parked
 from sagaproof._sandbox.interrupts import Insistence, SagaStopped, raise_in, stop_because
 
@@ -30,6 +30,7 @@ class SignalAlarm:
         self._tick = tick
         self._every_s = every_s
         self._before: Any = None
+        self._is_ticking = False
 
     @staticmethod
     def is_free() -> bool:
@@ -61,7 +62,13 @@ class SignalAlarm:
         return signal.getitimer(signal.ITIMER_REAL)[1] == 0
 
     def _on_alarm(self, _number: int, frame: FrameType | None) -> None:
-        self._tick(frame)
+        if self._is_ticking:  # on a busy machine, the next signal arrives during the handler of the last one
+            return
+        try:
+            self._is_ticking = True
+            self._tick(frame)
+        finally:
+            self._is_ticking = False
 
 
 class ThreadAlarm:
@@ -131,12 +138,18 @@ class WaitSampler:
         self._last = _Sample(0, 0, 0, 0.0, 0.0)
         self._suspected: set[tuple[CodeType, int]] = set()
 
-    def sample(self, run: int, thread: int, frame: FrameType, until: FrameType | None, at: float) -> CpuTimes:
-        """Sample a live thread, up to the frame `until`. Return its CPU statistics."""
-        share = cpu_times(thread)
+    def sample(
+        self,
+        run: int,
+        thread: int,
+        frame: FrameType,
+        until: FrameType | None,
+        at: float,
+        *,
+        waited_for_cpu: float = 0.0,
+    ) -> None:
+        """Sample a live thread, up to the frame `until`. `waited_for_cpu` is the sum over all threads."""
         # Waiting for a worker thread or a loopback server that is at work is no idle wait.
-        others = (cpu_times(one.ident) for one in threading.enumerate() if one.ident and one.ident != thread)
-        waited_for_cpu = share.waited_for + sum(other.waited_for for other in others)
         # The time of the process includes the threads of C libraries, such as those of a password hash.
         used = process_time() + waited_for_cpu
         # The id, not the frame itself: to hold it would keep the user's objects alive.
@@ -149,7 +162,6 @@ class WaitSampler:
                 # The user's line is beyond `until` if a test calls a library directly, as with a test client.
                 self.found.setdefault(RealWait(site_of_frame(frame), _called_by_user(frame)))
             self._suspected.add(instruction)
-        return share
 
 
 def _is_own_wait(frame: FrameType, until: FrameType | None) -> bool:
@@ -184,6 +196,8 @@ _PROFILER_SLOWDOWN: Final = 10
 class Watchdog:
     """Raises `SagaStopped` in a run that exceeds `limit_s`, not counting time spent waiting for a CPU.
 
+    That includes the waits of other threads and of child processes, since the run may be waiting for them.
+
     In the main thread it uses SIGALRM, which also interrupts blocking calls. If the signal is taken (by
     pytest-timeout) or the run is in another thread, a thread raises the stop once no call blocks. A swallowed
     stop is raised again after a second and then on every tick; with the signal, also inside the block that
@@ -205,7 +219,9 @@ class Watchdog:
         self._strikes = 0
         self._due = self._begun = 0.0
         self._looked_at = 0
-        self._kept_off = 0.0
+        self._cpu = CpuLedger()
+        self._cpu_before = CpuTimes()
+        """The total of `_cpu` at the first check of the run."""
         self._profiled_since: float | None = None
         """The CPU time of the process at the start of the run, if that is under a profile function."""
         self._thread = 0
@@ -233,7 +249,7 @@ class Watchdog:
 
     def begin_in_fork(self) -> None:
         """Restart the timer or thread, which a fork does not inherit."""
-        self._lock = threading.Lock()
+        self._lock, self._cpu, self._looked_at = threading.Lock(), CpuLedger(), 0
         if isinstance(self._alarm, SignalAlarm):
             self._alarm.again()
         elif self._alarm is not None:
@@ -278,6 +294,11 @@ class Watchdog:
             self._runs += 1  # samples from before do not show a wait
             self._running = was_running
 
+    def stop_soon(self) -> None:
+        """Give the current run a second to clean up, as if it had just been stopped."""
+        self._strikes += 1
+        self._due = real_time.monotonic() + _AGAIN_S
+
     def end(self) -> None:
         """Stop watching. A second call does nothing."""
         while True:
@@ -317,10 +338,7 @@ class Watchdog:
                 raise SagaStopped(why) if self._strikes == 1 else self._insistence.arm(frame, base, why)
 
     def _tick_from_outside(self, _: FrameType | None = None) -> None:
-        """Check the run from another thread, unless a check is in progress.
-
-        On a busy machine, the next signal can interrupt the handler of the last one.
-        """
+        """Check the run from another thread, unless it is just ending."""
         if not self._lock.acquire(blocking=False):
             return
         try:
@@ -335,10 +353,11 @@ class Watchdog:
         """Return the reason to stop the run now, or an empty string."""
         now, base = real_time.monotonic(), self._base
         limit_s = self._limit_at(frame, now)
+        total = self._cpu.update()
         if now < self._due and (self._strikes or limit_s == self.limit_s):
-            share = self._waits.sample(self._runs, self._thread, frame, base, now)
+            self._waits.sample(self._runs, self._thread, frame, base, now, waited_for_cpu=self._cpu.own_waits)
             if self._looked_at != self._runs:
-                self._looked_at, self._kept_off = self._runs, share.waited_for
+                self._looked_at, self._cpu_before = self._runs, total
             return ""
         if base is None or not _is_inside(frame, base) or (self._strikes and not _is_of_saga(frame, base)):
             return ""
@@ -369,8 +388,8 @@ class Watchdog:
         """Extend the deadline by the time that was not the saga's own, and return whether time is left."""
         if self._looked_at != self._runs:
             return False
-        kept_off = cpu_times(self._thread).waited_for - self._kept_off
-        spent = now - self._begun - kept_off
+        passed = now - self._begun
+        spent = passed - lost_to_load(self._cpu_before, self._cpu.total, passed)
         left = limit_s - (spent - self._profiler_overhead(spent))
         self._due = max(self._due, now + left)
         return left > 0

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 from tests.messages import assert_any_message, assert_message
+from tests.stdlib_patches import patch_for_sagaproof
 
 from sagaproof._cli import main as cli
 
@@ -312,7 +313,7 @@ def test_a_folder_that_takes_no_files_is_an_error_and_nothing_is_changed(
     def refuse(*_: object, **__: object) -> None:
         raise PermissionError(13, "Permission denied")
 
-    monkeypatch.setattr(Path, "replace", refuse)
+    patch_for_sagaproof(monkeypatch, Path, "replace", refuse)
     repository.init(code=3)
 
     assert_message(repository.errors, "Permission denied")

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 from tests.messages import raises_message
+from tests.stdlib_patches import patch_for_sagaproof
 
 from sagaproof._report.files import FORMATS, merge_parts, write_atomically, write_part, write_reports
 from sagaproof._report.json_file import from_json
@@ -45,7 +46,7 @@ def test_a_failed_write_leaves_the_old_report(
     def stop(_: int) -> None:
         raise interruption
 
-    monkeypatch.setattr("os.fsync", stop)
+    patch_for_sagaproof(monkeypatch, "os.fsync", stop)
     with pytest.raises((KeyboardInterrupt, UsageError)):
         write_atomically({one: "new", other: "new"})
     assert names(tmp_path) == ["a", "b"]
@@ -56,7 +57,7 @@ def test_a_failure_between_two_files_leaves_no_draft(tmp_path: Path, monkeypatch
     def stop(draft: Path, target: Path) -> Path:
         raise OSError(13, f"Permission denied for {draft.name}", str(target))
 
-    monkeypatch.setattr(Path, "replace", stop)
+    patch_for_sagaproof(monkeypatch, Path, "replace", stop)
     with pytest.raises(UsageError, match="Permission denied"):
         write_atomically({tmp_path / "a": "x"})
     assert names(tmp_path) == []

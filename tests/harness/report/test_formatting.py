@@ -9,6 +9,7 @@ from enum import IntEnum
 from typing import Any
 
 import pytest
+from tests.stdlib_patches import patch_for_sagaproof
 
 from sagaproof._report.formatting import (
     PathShortener,
@@ -121,7 +122,7 @@ def test_stable_leaves_what_is_no_path_to_code_alone() -> None:
 
 
 def test_a_windows_path_on_another_drive_stays_whole(monkeypatch):
-    monkeypatch.setattr(os.path, "relpath", ntpath.relpath)
+    patch_for_sagaproof(monkeypatch, os.path, "relpath", ntpath.relpath)
     assert relative_path(r"C:\shop\app.py", r"C:\shop") == "app.py"
     assert relative_path(r"D:\shop\app.py", r"C:\shop") == r"D:\shop\app.py"
 

@@ -10,6 +10,7 @@ import threading
 
 import pytest
 import tenacity
+from tests.stdlib_patches import patch_for_sagaproof
 
 from sagaproof._sandbox.call_sites import caller_site, is_foreign, stacks
 
@@ -75,7 +76,7 @@ def test_the_caller_of_a_helper_is_found_through_a_retry_decorator():
 
 @pytest.mark.parametrize("collects", [True, False])
 def test_stacks_are_read_without_garbage_collection_which_is_then_as_before(monkeypatch, collects):
-    monkeypatch.setattr(sys, "_current_frames", lambda: {"collects": gc.isenabled()})
+    patch_for_sagaproof(monkeypatch, sys, "_current_frames", lambda: {"collects": gc.isenabled()})
     (gc.enable if collects else gc.disable)()
     try:
         assert (stacks(), gc.isenabled()) == ({"collects": False}, collects)
@@ -96,7 +97,7 @@ def test_one_thread_does_not_enable_garbage_collection_while_another_reads_stack
             second_is_reading.wait(0.1)  # in vain, if the second has to wait for the first
         seen.append(gc.isenabled())
 
-    monkeypatch.setattr(sys, "_current_frames", read)
+    patch_for_sagaproof(monkeypatch, sys, "_current_frames", read)
     stacks()
     first_is_done.set()
     second.join()

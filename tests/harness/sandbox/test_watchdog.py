@@ -14,7 +14,6 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import nullcontext
-from pathlib import Path
 from types import FrameType, SimpleNamespace
 from typing import NoReturn
 
@@ -23,11 +22,11 @@ from tests.messages import assert_message
 
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox import watchdog as watchdog_module
-from sagaproof._sandbox.cpu_time import CpuTimes
+from sagaproof._sandbox.cpu_time import CpuLedger, CpuTimes
 from sagaproof._sandbox.interrupts import SagaStopped, raise_in, stop_because
 from sagaproof._sandbox.virtual_loop import run_async
 from sagaproof._sandbox.virtual_time import VirtualTime
-from sagaproof._sandbox.watchdog import WaitSampler, Watchdog
+from sagaproof._sandbox.watchdog import SignalAlarm, WaitSampler, Watchdog
 from sagaproof._world.clock import Clock
 
 LIMIT_S = 0.08
@@ -123,8 +122,8 @@ def test_a_profile_function_extends_the_limit_only_for_computing(
     now = 0
     monkeypatch.setattr(watchdog_module, "real_time", SimpleNamespace(monotonic=lambda: now))
     monkeypatch.setattr(watchdog_module, "process_time", lambda: now * cpu_per_second)
-    monkeypatch.setattr(watchdog_module, "cpu_times", lambda _: CpuTimes())
-    monkeypatch.setattr(sys, "getprofile", lambda: print if is_profiled else None)
+    monkeypatch.setattr(CpuLedger, "update", lambda _: CpuTimes())
+    monkeypatch.setitem(vars(sys), "getprofile", lambda: print if is_profiled else None)
     watchdog = Watchdog(10)
 
     def saga():
@@ -434,8 +433,7 @@ def test_a_library_that_is_called_directly_waits_at_the_line_of_its_caller():
     assert [tuple(wait) for wait in watchdog.real_waits] == [(here, "Event.wait")]
 
 
-def test_work_in_threads_that_threading_does_not_know_is_no_wait(monkeypatch):
-    monkeypatch.setattr(watchdog_module, "cpu_times", lambda _: CpuTimes())
+def test_work_in_threads_that_threading_does_not_know_is_no_wait():
     done = threading.Semaphore(0)
 
     def work():
@@ -489,17 +487,15 @@ def test_a_thread_that_uses_the_processor_between_two_looks_does_not_wait(
 def test_a_thread_that_others_keep_from_the_processor_does_not_wait(
     queued_ns: int, is_wait: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    told = iter(["1000 0 1", f"1000 {queued_ns} 2", f"1000 {2 * queued_ns} 3"])
-    own = str(threading.get_native_id())  # threads that earlier tests left are sampled too
-    monkeypatch.setattr(Path, "read_bytes", lambda at: next(told).encode() if own in at.parts else b"0 0 0")
     monkeypatch.setattr(watchdog_module, "process_time", lambda: 0.0)
     sampler = WaitSampler()
 
     def saga() -> None:
         frame = inspect.currentframe()
         assert frame is not None
-        for at in (0.0, 0.05, 0.1):
-            sampler.sample(1, threading.get_ident(), frame, None, at)
+        for tick in range(3):
+            waited = tick * queued_ns / 1e9
+            sampler.sample(1, threading.get_ident(), frame, None, tick * 0.05, waited_for_cpu=waited)
 
     saga()
     assert bool(sampler.found) == is_wait
@@ -511,10 +507,11 @@ def test_the_time_for_which_others_had_the_processor_does_not_count(
 ) -> None:
     begun = real_time.monotonic()
 
-    def share(_: int) -> CpuTimes:
-        return CpuTimes(0.0, real_time.monotonic() - begun if is_kept_off else 0.0)
+    def update(ledger: CpuLedger) -> CpuTimes:
+        ledger.total = CpuTimes(0.0, real_time.monotonic() - begun if is_kept_off else 0.0)
+        return ledger.total
 
-    monkeypatch.setattr(watchdog_module, "cpu_times", share)
+    monkeypatch.setattr(CpuLedger, "update", update)
 
     def work() -> None:
         while real_time.monotonic() - begun < 0.2:
@@ -527,6 +524,54 @@ def test_the_time_for_which_others_had_the_processor_does_not_count(
         watchdog.end()
 
     assert bool(watchdog.hung_at) != is_kept_off
+
+
+@pytest.mark.parametrize(
+    ("had", "waited", "stopped_at"),
+    [
+        pytest.param(0, 0, 10, id="idle"),
+        pytest.param(0.25, 0.75, 40, id="one thread"),
+        pytest.param(1, 3, 40, id="four parallel threads"),
+        pytest.param(0, 0.5, 20, id="waiting half of the time"),
+        pytest.param(0, 8, 200, id="never a CPU"),
+    ],
+)
+def test_a_hang_on_a_busy_machine_is_stopped_later(monkeypatch, had, waited, stopped_at):
+    now = 0
+
+    def update(ledger):
+        ledger.total = CpuTimes(had * now, waited * now)
+        return ledger.total
+
+    monkeypatch.setattr(watchdog_module, "real_time", SimpleNamespace(monotonic=lambda: now))
+    monkeypatch.setattr(CpuLedger, "update", update)
+    watchdog = Watchdog(10)
+
+    def saga():
+        nonlocal now
+        while now < 1000:
+            watchdog._tick(inspect.currentframe())
+            now += 1
+
+    guarded(saga, watchdog)
+    assert now == pytest.approx(stopped_at, abs=1)
+
+
+def test_a_signal_during_its_own_handler_is_dropped():
+    ticks = []
+
+    def tick(_):
+        ticks.append(1)
+        signal.raise_signal(signal.SIGALRM)
+
+    alarm = SignalAlarm(tick, LONG_S)
+    alarm.start()
+    try:
+        signal.raise_signal(signal.SIGALRM)
+        signal.raise_signal(signal.SIGALRM)
+    finally:
+        alarm.stop()
+    assert len(ticks) == 2
 
 
 LOOKED_AT = """

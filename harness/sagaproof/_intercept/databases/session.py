@@ -21,7 +21,7 @@ from sagaproof._intercept.databases.sqlalchemy_sessions import JoinedSessions
 from sagaproof._intercept.databases.system import Database
 from sagaproof._intercept.databases.targets import backend_behind, backend_of
 from sagaproof._intercept.databases.transactions import Watched
-from sagaproof._intercept.forwarding import is_forwarding
+from sagaproof._intercept.forwarding import is_exempt
 from sagaproof._model.event import Applied
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._sandbox.patching import ImportWatcher
@@ -217,7 +217,7 @@ class Databases:
 
     def is_watching(self) -> bool:
         """Whether the calling code is part of a saga."""
-        return self._is_watching and not is_forwarding()
+        return self._is_watching and not is_exempt()
 
     def _is_in_saga(self) -> bool:
         return self.is_watching() and not any(database.is_setting_up for database in self.all)
@@ -229,7 +229,7 @@ class Databases:
     def is_active(self) -> bool:
         """Whether statements are of interest: in a saga, or while databases are still to be found."""
         is_looking = self._automatic is not None and self._test is not None
-        return (self._is_watching or is_looking) and not is_forwarding()
+        return (self._is_watching or is_looking) and not is_exempt()
 
     def is_in_test(self) -> bool:
         """Whether the body of a test is running."""

@@ -16,7 +16,7 @@ import re
 import sys
 from collections import ChainMap
 from contextlib import suppress
-from types import FunctionType, ModuleType
+from types import FunctionType
 from typing import Any, Final, TypeAlias
 
 from sagaproof._intercept.failures.assumed import imported_library
@@ -26,6 +26,7 @@ from sagaproof._intercept.failures.libraries import Library, library_of
 from sagaproof._intercept.failures.source import definition_of, error_classes, imports_of
 from sagaproof._intercept.mocks.origins import is_installed, is_property, original_of
 from sagaproof._sandbox.call_sites import is_foreign
+from sagaproof._sandbox.stdlib_patches import is_plain_module, without_switch
 from sagaproof._wire.messages import Effect, Target
 from sagaproof._wire.normalize import is_mock
 from sagaproof._words import effect_of
@@ -281,7 +282,7 @@ class Reading:
             return holder
         if holder is self._response:
             return getattr(holder, name, UNKNOWN)
-        member = _unmocked(inspect.getattr_static(holder, name, UNKNOWN))
+        member = _unmocked(without_switch(inspect.getattr_static(holder, name, UNKNOWN)))
         if type(member) in {staticmethod, classmethod}:
             return member.__func__
         if is_property(member):
@@ -420,7 +421,7 @@ def _unmocked(value: Any) -> Any:
 def _library_with(value: Any) -> Library | None:
     if type(value) is Library:
         return value
-    if type(value) is ModuleType:
+    if is_plain_module(value):
         return library_of(value.__name__)
     named = value if issubclass(type(value), type | FunctionType) else type(value)
     return library_of(str(named.__module__))

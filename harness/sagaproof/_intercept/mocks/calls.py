@@ -9,7 +9,7 @@ from functools import partial
 from types import FunctionType
 from typing import Any, Final, Protocol
 
-from sagaproof._intercept.forwarding import is_forwarding
+from sagaproof._intercept.forwarding import is_exempt
 from sagaproof._intercept.function_calls import FunctionCall, calling_frame
 from sagaproof._intercept.interceptors import PATCHES, Handler, handler_for, is_active
 from sagaproof._intercept.mocks import patches
@@ -71,7 +71,7 @@ def _may_matter(origin: Origin, declared: Collection[object]) -> bool:
 
 def _call_mock(original: Callable[..., Any], mock: Any, /, *args: Any, **kwargs: Any) -> Any:
     __tracebackhide__ = True
-    caller = calling_frame() if is_active() and not is_forwarding() else None
+    caller = calling_frame() if is_active() and not is_exempt() else None
     if caller is None:
         return original(mock, *args, **kwargs)
     is_async = inspect.iscoroutinefunction(require(type(mock), "_execute_mock_call"))
@@ -85,7 +85,7 @@ def _call_mock(original: Callable[..., Any], mock: Any, /, *args: Any, **kwargs:
 
 def _call_function(function: FunctionType, original: FunctionType, /, *args: Any, **kwargs: Any) -> Any:
     __tracebackhide__ = True
-    caller = calling_frame() if is_active() and not is_forwarding() else None
+    caller = calling_frame() if is_active() and not is_exempt() else None
     uses = [known for known in patches.replacements if known.function is function and known.is_in_place]
     if caller is None or not uses:
         return original(*args, **kwargs)

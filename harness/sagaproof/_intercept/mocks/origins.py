@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
 from sagaproof._sandbox.call_sites import is_foreign
+from sagaproof._sandbox.stdlib_patches import without_switch
 from sagaproof._wire.declarations import identifier_for
 from sagaproof._wire.normalize import is_mock
 
@@ -64,9 +65,14 @@ class Origin(NamedTuple):
 _known: Final[WeakKeyDictionary[type, Origin]] = WeakKeyDictionary()
 
 
+def static_attribute(owner: object, name: str) -> Any:
+    """Return an attribute as the test has left it, without running a property; None if it is missing."""
+    return without_switch(inspect.getattr_static(owner, name, None))
+
+
 def real_attribute(owner: object, name: str) -> object:
     """Return an attribute without running a property; None if it is missing or is itself a mock."""
-    found: Any = None if owner is None else inspect.getattr_static(owner, name, None)
+    found: Any = None if owner is None else static_attribute(owner, name)
     if issubclass(type(found), staticmethod | classmethod):
         found = found.__func__
     return None if is_mock(found) or issubclass(type(found), property) else found
@@ -110,10 +116,10 @@ def origin_in_function(function: FunctionType, cls: type | None, steps: Sequence
     if name in {*code.co_varnames, *code.co_cellvars, *code.co_freevars}:
         value: object = cls if name in {"self", "cls"} else None
     else:
-        value = function.__globals__.get(name, vars(builtins).get(name))
+        value = function.__globals__.get(name, getattr(builtins, name, None))
     origin = Origin(name, (), _unless_lazy(original_of(value)))
     for step in steps[1:]:
-        member = inspect.getattr_static(origin.real, step, None)
+        member = static_attribute(origin.real, step)
         origin = origin.follow(step)
         origin = origin._replace(real=_unless_lazy(original_of(member) if is_mock(member) else origin.real))
     return origin

@@ -11,9 +11,17 @@ from types import FunctionType, ModuleType
 from typing import Any, Final, NamedTuple
 from unittest import mock
 
-from sagaproof._intercept.mocks.origins import CALL, Origin, known_origin, origin_of_attribute, remember
+from sagaproof._intercept.mocks.origins import (
+    CALL,
+    Origin,
+    known_origin,
+    origin_of_attribute,
+    remember,
+    static_attribute,
+)
 from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._sandbox.patching import Patches, require
+from sagaproof._sandbox.stdlib_patches import shield, without_switch
 from sagaproof._wire.normalize import is_mock
 
 
@@ -29,7 +37,7 @@ class Replacement(NamedTuple):
     @property
     def is_in_place(self) -> bool:
         """Whether the patch has not been undone yet."""
-        return inspect.getattr_static(self.holder, self.attribute, None) is self.value
+        return static_attribute(self.holder, self.attribute) is self.value
 
 
 replacements: Final[list[Replacement]] = []
@@ -61,6 +69,8 @@ def watching_patches() -> Iterator[None]:
     try:
         for library in mock_libraries():
             patches.wrap(require(library, "_patch"), "__enter__", _enter_patch)
+            if len(_watchers) == 1:
+                _shield_started_patches(library)
         if (pytest := sys.modules.get("pytest")) is not None:
             patches.wrap(pytest.MonkeyPatch, "setattr", _set_attribute)
         yield
@@ -69,6 +79,13 @@ def watching_patches() -> Iterator[None]:
         if not _watchers:
             patches.restore()
             replacements.clear()
+
+
+def _shield_started_patches(library: ModuleType) -> None:
+    """Shield what was patched before the watch began, as by a `patch(...).start()` in a conftest file."""
+    for patcher in getattr(library._patch, "_active_patches", ()):  # noqa: SLF001
+        if hasattr(patcher, "temp_original"):  # `patch.dict` has none
+            shield(patcher.target, patcher.attribute, patcher.temp_original)
 
 
 def _enter_patch(original: Callable[..., Any], patcher: Any) -> Any:
@@ -98,7 +115,9 @@ def _set_attribute(original: Callable[..., Any], patcher: Any, /, *args: Any, **
 def _record(holder: object, attribute: str, real: object) -> None:
     replacements[:] = [known for known in replacements if known.is_in_place]
     holder = _behind_proxy(holder, attribute)
-    value = inspect.getattr_static(holder, attribute, None)
+    value = static_attribute(holder, attribute)
+    shield(holder, attribute, real)
+    real = without_switch(real)
     new = value.__func__ if type(value) in {staticmethod, classmethod} else value
     if isinstance(new, FunctionType) and is_mock(vars(new).get("mock")):
         new = vars(new)["mock"]  # the function that `autospec` makes passes its calls on to a Mock

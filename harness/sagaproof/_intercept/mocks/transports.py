@@ -12,6 +12,7 @@ from typing import Final
 
 from sagaproof._intercept.failures import is_client
 from sagaproof._intercept.mocks.origins import original_of, real_attribute
+from sagaproof._sandbox.stdlib_patches import is_plain_module
 from sagaproof._wire.normalize import is_mock
 
 _TRANSPORTS: Final = frozenset(
@@ -147,7 +148,7 @@ def _uses_of_function(function: FunctionType, cls: type | None) -> Iterator[tupl
 
 
 def _is_code(value: object) -> bool:
-    return type(value) in {FunctionType, ModuleType} or issubclass(type(value), type)
+    return type(value) is FunctionType or is_plain_module(value) or issubclass(type(value), type)
 
 
 def _names_in(code: CodeType) -> Iterator[str]:

@@ -18,6 +18,7 @@ from sagaproof._model.event import StoreWrite
 from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof._sandbox.audit_hook import listening
 from sagaproof._sandbox.call_sites import frames_of, is_of_user, place
+from sagaproof._sandbox.finalizers import is_finalizing
 
 _GAP: Final = "files written after a simulated crash"
 _ADVICE: Final = 'Keep such files below world.path, or pass crash="real"'
@@ -58,6 +59,8 @@ class DeadProcess:
 
     def _file_event(self, event: str, args: tuple[Any, ...]) -> None:
         if (event == "open" and not args[2] & _WRITING) or isinstance(args[0], int) or not run_of_thread():
+            return
+        if is_finalizing():
             return
         path, folder = Path(os.fsdecode(args[0])).absolute(), folder_of(self._world)
         if folder is not None and path.is_relative_to(folder):

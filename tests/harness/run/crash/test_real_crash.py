@@ -18,6 +18,7 @@ import pytest
 from tests.campaigns import explored, problems
 from tests.messages import raises_message
 from tests.rest.support import URL, send
+from tests.stdlib_patches import patch_for_sagaproof
 
 from sagaproof import explore, rest
 from sagaproof._drivers.callable import CallableDriver
@@ -378,7 +379,7 @@ def test_no_process_and_no_folder_is_left(run: Run, monkeypatch: pytest.MonkeyPa
         begun.append(fork())
         return begun[-1]
 
-    monkeypatch.setattr(os, "fork", noted)
+    patch_for_sagaproof(monkeypatch, os, "fork", noted)
     history = run(body, body, "shop.buy.1=crash-after")
     paths = [event.args["item"] for event in history.of(Called)]
     assert len(set(paths)) == 1, "all processes of a run have the same folder"
