@@ -6,12 +6,15 @@ import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import takewhile
 from typing import Any
 
 from sagaproof.saga._engine.access import checkpoint
 from sagaproof.saga._engine.approval import approval_fields, require_approval
 from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import Core, describe_error, json_copy
+from sagaproof.saga._engine.delivery import lost_results
+from sagaproof.saga._engine.order import must_be_sent_anew, record_repeated_id
 from sagaproof.saga._engine.pivot import Objection, pivot_refusal, unsettled_reason
 from sagaproof.saga._journal.keys import UNDO_SUFFIX, id_problem, key_of_read, keys_of_write
 from sagaproof.saga._journal.spent_keys import SpentKey, is_remembered, retired_keys
@@ -64,8 +67,10 @@ async def match_call_id(
             return Result(Outcome.UNKNOWN, error=f"{tool.name} ({call_id}) is still in flight")
         if step.outcome is Outcome.OK and step.undo_state is UndoState.UNDONE:
             return refused(f"{tool.name} ({call_id}) was undone when saga {core.state.id!r} was given up")
+        if not core.is_over:
+            await record_repeated_id(core, step)
+            await checkpoint()
         if step.outcome is not None or core.is_over:
-            core.unreported.discard(step.call_id)
             return recorded_result(step)
         core.in_flight.add(step.call_id)
         return AdmittedCall(tool, kwargs, step, is_resumed=True)
@@ -78,7 +83,7 @@ async def match_arguments(
 
     It is a repeat if the earlier call's outcome is unknown, or its success was never reported to the agent.
     The original key is kept, since a new one could cause a second effect. A partially applied call is not
-    sent again unless it is convergent.
+    sent again unless it is convergent. See `order` for a repeat that follows another write.
     """
     if not core.state.unsettled and not core.unreported:
         return None
@@ -86,16 +91,18 @@ async def match_arguments(
         if core.is_over:
             return None  # it began to end while this call waited
         for step in _unconfirmed_steps(core):
-            if not _is_same_turn(core, step.call_id, call_id) and _is_same_call(core, step, tool, args):
+            is_equal = _is_same_call(core, step, tool, args)
+            if (
+                is_equal
+                and not _is_same_turn(core, step.call_id, call_id)
+                and not must_be_sent_anew(core, step)
+            ):
                 break
         else:
             return None
         await core.write("note", {"call_id": call_id, "same_as": step.call_id})
         await checkpoint()
-        if not step.is_unsettled:
-            core.unreported.discard(step.call_id)
-            return recorded_result(step)
-        if step.partial and step.cls > EffectClass.CONVERGENT:
+        if not step.is_unsettled or (step.partial and step.cls > EffectClass.CONVERGENT):
             return recorded_result(step)
         core.in_flight.add(step.call_id)
         return AdmittedCall(tool, kwargs, step, is_resumed=True)
@@ -104,7 +111,7 @@ async def match_arguments(
 def _unconfirmed_steps(core: Core) -> Iterator[StepState]:
     """Yield the steps whose outcome the agent may not know, except those undone or replaced."""
     yield from core.state.unsettled.values()
-    for call_id in sorted(core.unreported):
+    for call_id in lost_results(core):
         step = core.state.steps[call_id]
         if step.undo_state is UndoState.NONE and not step.handled and not step.is_replaced:
             yield step
@@ -140,12 +147,11 @@ class Call:
     call_id: str | None = None
 
 
-async def admit(core: Core, call: Call, *, alone: bool) -> AdmittedCall | Result:
+async def admit(core: Core, call: Call, call_id: str, *, alone: bool) -> AdmittedCall | Result:
     """Journal the intent of a call and return it, or return the result to give the agent instead.
 
     `alone` is true if no other write was requested in the same turn.
     """
-    call_id = core.next_call_id() if call.call_id is None else call.call_id
     tool = core.config.tools.get(call.tool)
     if tool is None:
         known = ", ".join(sorted(core.config.tools))
@@ -322,6 +328,8 @@ async def write_intent(
     }
     if tool.cls.is_undone:
         body |= _key_fields(tool, spent.get(key), body["at"])
+    if beside := list(takewhile(core.in_flight.__contains__, reversed(core.state.steps))):
+        body["beside"] = len(beside)
     if core.unreported:
         # On recovery, an intent implies that the agent received all earlier results but these.
         body["unheard"] = sorted(core.unreported)

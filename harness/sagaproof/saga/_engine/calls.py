@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from asyncio import CancelledError
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Final
 
 from sagaproof.saga._engine.access import checkpoint, then_checkpoint
 from sagaproof.saga._engine.admission import AdmittedCall, Call, admit, recorded_result
 from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import CALLING_SAGA, Core, describe_error, json_copy
+from sagaproof.saga._engine.delivery import Delivery, await_abandoned, delivering
 from sagaproof.saga._engine.driver import Driver
 from sagaproof.saga._engine.order import record_order
 from sagaproof.saga._engine.outcomes import (
@@ -30,8 +31,6 @@ from sagaproof.saga._tools.result import Outcome, Result, with_redaction
 from sagaproof.saga.errors import NotApplied, PartialEffect
 from sagaproof.saga.tool import EffectClass, Tool
 
-T = TypeVar("T")
-
 _NOT_SENT: Final = "it was cancelled before it was sent"
 
 
@@ -43,8 +42,7 @@ async def execute(core: Core, admitted: AdmittedCall) -> Result:
     token = CALLING_SAGA.set(core.state.id)
     try:
         response = await _execute_write(core, admitted, step)
-        await checkpoint()  # a cancelled agent does not learn of the result
-        core.unreported.discard(step.call_id)
+        await checkpoint()
     finally:
         with suppress(ValueError):  # the garbage collector closes an abandoned call in another context
             CALLING_SAGA.reset(token)
@@ -171,17 +169,35 @@ def _attempts_for(core: Core, admitted: AdmittedCall, step: StepState | None = N
 
 async def call(core: Core, requested: Call, *, alone: bool = True) -> Result:
     """Admit and execute one call. `alone` is false if its turn contains another write."""
-    return await _serve(core, [requested], partial(_call, core, requested, alone=alone))
+    (result,) = await call_all(core, [requested], alone=alone)
+    return result
 
 
-async def _serve(core: Core, requested: Sequence[Call], work: Callable[[], Coroutine[Any, Any, T]]) -> T:
-    """Run a request of the agent.
+async def call_all(core: Core, requested: Sequence[Call], *, alone: bool = True) -> list[Result]:
+    """Execute the calls of one turn concurrently, and return their results in order.
 
-    A driver that has resumed a saga twice may have passed it to two deliveries. The second then waits for a
+    All intents are journalled, in the given order, before any call is sent. They are undone in reverse order.
+    """
+    tools = written_tools(core, requested)
+    if CALLING_SAGA.get() != core.state.id:  # a tool must not wait for its own call
+        await await_abandoned(core, tools)
+    with delivering(core, tools) as delivery:
+        return await serve(core, requested, delivery, alone=alone)
+
+
+async def serve(
+    core: Core, requested: Sequence[Call], delivery: Delivery, *, alone: bool = True
+) -> list[Result]:
+    """Run a request of the agent, whose results `delivery` reports.
+
+    A driver that has resumed a saga twice may have passed it to two handlers. The second then waits for a
     call that the first is making, because it would give the saga up if it received "unknown".
     """
     driver = core.driver = core.driver or Driver()  # there is none after `saga`, `decide` or `close`
     driver.record_call()
+    work = partial(
+        _run_turn, core, requested, delivery, alone=alone and len(written_tools(core, requested)) < 2
+    )
     if core.shared_requests is None or CALLING_SAGA.get() == core.state.id:
         return await then_checkpoint(work())
     call_ids = [request.call_id for request in requested if isinstance(request.call_id, str)]
@@ -189,41 +205,29 @@ async def _serve(core: Core, requested: Sequence[Call], work: Callable[[], Corou
         return await then_checkpoint(work())
 
 
-async def _call(core: Core, requested: Call, *, alone: bool) -> Result:
-    entry = await admit(core, requested, alone=alone)
-    result = await execute(core, entry) if isinstance(entry, AdmittedCall) else entry
-    return _finalize_result(core, requested, entry, result)
-
-
-async def call_all(core: Core, requested: Sequence[Call]) -> list[Result]:
-    """Execute the calls of one turn concurrently, and return their results in order.
-
-    All intents are journalled, in the given order, before any call is sent. They are undone in reverse order.
-    """
-    return await _serve(core, requested, partial(_call_all, core, requested))
-
-
-async def _call_all(core: Core, requested: Sequence[Call]) -> list[Result]:
-    alone = sum(_is_write(core, request) for request in requested) < 2
+async def _run_turn(
+    core: Core, requested: Sequence[Call], delivery: Delivery, *, alone: bool
+) -> list[Result]:
     admitted: list[AdmittedCall | Result] = []
+    call_ids = []
     try:
         for request in requested:
-            admitted.append(await admit(core, request, alone=alone))  # noqa: PERF401 - kept if one fails
+            call_id = core.next_call_id() if request.call_id is None else request.call_id
+            call_ids.append(call_id)
+            if isinstance(call_id, str):  # any other is refused
+                delivery.call_ids.append(call_id)
+            admitted.append(await admit(core, request, call_id, alone=alone))
         await checkpoint()
     except BaseException as error:
         await _withdraw(core, admitted, is_cancelled=isinstance(error, CancelledError))
         raise
     sendable = [entry for entry in admitted if isinstance(entry, AdmittedCall)]
-    try:
-        results = iter(await core.config.port.gather([execute(core, entry) for entry in sendable]))
-    except CancelledError:
-        for entry in sendable:  # the agent does not learn of those that had finished
-            if entry.step is not None and entry.step.outcome is Outcome.OK:
-                core.unreported.add(entry.step.call_id)
-        raise
+    results = iter(await core.config.port.gather([execute(core, entry) for entry in sendable]))
     finalized = []
-    for request, admission in zip(requested, admitted, strict=True):
+    for request, call_id, admission in zip(requested, call_ids, admitted, strict=True):
         result = next(results) if isinstance(admission, AdmittedCall) else admission
+        if result.ok:
+            delivery.successes.append(call_id)
         finalized.append(_finalize_result(core, request, admission, result))
     return finalized
 
@@ -257,6 +261,7 @@ def _finalize_result(core: Core, requested: Call, entry: AdmittedCall | Result, 
     return with_redaction(result, error, core.redactor.names, None if tool is None else tool.ref)
 
 
-def _is_write(core: Core, requested: Call) -> bool:
-    tool = core.config.tools.get(requested.tool)
-    return tool is not None and tool.cls is not EffectClass.READ
+def written_tools(core: Core, requested: Sequence[Call]) -> list[str]:
+    """Return the name of the tool for each call that writes."""
+    tools = (core.config.tools.get(request.tool) for request in requested)
+    return [tool.name for tool in tools if tool is not None and tool.cls is not EffectClass.READ]

@@ -7,7 +7,7 @@ from functools import partial
 from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import Core, describe_error
 from sagaproof.saga._engine.escalation import close_saga, escalate
-from sagaproof.saga._engine.order import doubtful_restores
+from sagaproof.saga._engine.order import is_compensation_in_doubt
 from sagaproof.saga._engine.outcomes import call_hook, resolve
 from sagaproof.saga._journal.state import SagaState, StepState, UndoState
 from sagaproof.saga._tools.classify import Verdict
@@ -202,7 +202,7 @@ async def unwind(core: Core) -> None:
         elif step.is_unsettled and not step.cls.is_undone:
             # It has no undo, but a fence can stop it from being applied after the saga ends.
             await resolve(core, step, fence=True)
-    if _has_failed_undo(state) or any(doubtful_restores(state)):
+    if _has_failed_undo(state) or is_compensation_in_doubt(core):
         return await escalate(core)
     if state.pivot is not None:
         return await close_saga(core, "escalated", "undone, but for the pivot")

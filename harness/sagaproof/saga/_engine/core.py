@@ -16,6 +16,7 @@ from sagaproof.saga._cases.case import Desk
 from sagaproof.saga._cases.redactor import Redactor
 from sagaproof.saga._engine.access import Access, Mutex
 from sagaproof.saga._engine.attempts import Attempts, RateLimits
+from sagaproof.saga._engine.delivery import Delivery
 from sagaproof.saga._engine.driver import Driver
 from sagaproof.saga._engine.in_flight import InFlightCalls, Signal
 from sagaproof.saga._engine.key_age import KeyAges
@@ -87,8 +88,8 @@ class Config:
 class Core:
     """One running saga. Everything that must survive the process is in `state`, which only `write` changes.
 
-    `unreported` holds the successful steps that the agent may not know of: their outcome was discovered while
-    it was not waiting, or an earlier process may have died before reporting it. `failed_reads` describes
+    `unreported` holds the successful steps that the agent may not know of: none of the `deliveries` has
+    returned their result, or an earlier process may have died before it did. `failed_reads` describes
     each read request whose latest call failed; reads are not journalled. `origins` holds, by call id, where
     in its conversation an adapter received a call; that is journalled with the call.
 
@@ -99,6 +100,7 @@ class Core:
     state: SagaState
     lock: threading.RLock = field(default_factory=threading.RLock)
     unreported: set[str] = field(default_factory=set)
+    deliveries: list[Delivery] = field(default_factory=list)
     call_count: int = 0
     driver: Driver | None = None
     shared_requests: InFlightCalls | None = None
@@ -200,7 +202,7 @@ class Core:
         """Make the caller the driver."""
         with self.lock:
             if self.driver is not None and self.shared_requests is None:
-                # Resumed twice: two deliveries may now make the same calls. See `calls._serve`.
+                # Resumed twice: two deliveries may now make the same calls. See `calls.serve`.
                 self.shared_requests = InFlightCalls(self.lock, self.changed)
             self.driver = Driver()
 

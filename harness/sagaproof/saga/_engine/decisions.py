@@ -161,7 +161,7 @@ async def complete_forward(core: Core) -> None:
         if (body["tool"], body["args"]) not in made:
             await _reissue(core, body["tool"], body["args"], body["call_id"], number)
         made.append((body["tool"], body["args"]))
-    if found := completion_problems(state):
+    if found := completion_problems(core):
         return await escalate(core, "; ".join(found))
     if state.handled:
         return await close_saga(core, "escalated", "done, in part by hand")

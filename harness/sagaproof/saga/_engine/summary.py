@@ -10,7 +10,7 @@ from typing import Any
 from sagaproof.saga._cases.case import Case, UndoFailure, build_case
 from sagaproof.saga._cases.steps import CaseStep, StepOutcome, UndoOutcome
 from sagaproof.saga._engine.core import Core, json_copy
-from sagaproof.saga._engine.order import doubtful_restores
+from sagaproof.saga._engine.order import PATCH, doubtful_repeats, doubtful_restores
 from sagaproof.saga._engine.pivot import is_successful_call, succeeded_later, unknown_steps
 from sagaproof.saga._journal.state import Note, SagaState, StepState, UndoState
 from sagaproof.saga._tools.result import Outcome
@@ -41,7 +41,8 @@ def case_of(core: Core, cause: str | None) -> Case:
         decisions=[decided.line for decided in state.decisions],
         missed=[redactor.fields(note.body) for note in missed_calls(state)],
     )
-    case = replace(case, todo=(*_inherited_warnings(state), *case.todo, *doubtful_restores(state)))
+    doubts = (*doubtful_repeats(state), *doubtful_restores(core))
+    case = replace(case, todo=(*_inherited_warnings(state), *case.todo, *doubts))
     return redactor.case(case.to_json())
 
 
@@ -118,13 +119,16 @@ def _was_made_later(state: SagaState, note: Note) -> bool:
     )
 
 
-def completion_problems(state: SagaState) -> list[str]:
+def completion_problems(core: Core) -> list[str]:
     """Return the reasons why the saga cannot be reported as completed."""
+    state = core.state
     found = [
         f"{step.tool} ({step.call_id}) {'has an unknown outcome' if step.is_unsettled else 'failed'}: "
         f"{step.error or 'no response was recorded'}"
         for step in owed_steps(state)
     ]
+    if any(doubtful_repeats(state)) and core.config.port.patched(PATCH):
+        found.append("a repeated call may have been overwritten by another call")
     return found + [note.body["text"] for note in missed_calls(state)]
 
 

@@ -157,6 +157,9 @@ class StepState:
     is_replaced: bool = False  # reissued as another step on a person's decision
     place: int = 0  # its place in the order of effects, as a count of records
     unordered_until: int = 0  # it may have been applied after any step with a place below this
+    requested: int = 0  # when the agent last asked for it, as a count of records
+    index: int = 0  # the number of steps before it
+    beside: int = 0  # how many of the steps just before it were in flight when it began
     key_lifetime_s: float | None = None  # 0: the service ignores keys; None: no limit, or not recorded
     outcome_at: float | None = None  # recorded only with a `key_lifetime_s`
     is_inherited: bool = False  # the service may have returned an effect that a deleted run kept
@@ -199,6 +202,7 @@ class SagaState:
     steps: dict[str, StepState] = field(default_factory=dict)
     unsettled: dict[str, StepState] = field(default_factory=dict)
     unreported: dict[str, StepState] = field(default_factory=dict)
+    repeated: dict[str, StepState] = field(default_factory=dict)
     irreversible: dict[str, StepState] = field(default_factory=dict)
     same_as: dict[str, str] = field(default_factory=dict)
     origins: dict[str, dict[str, Any]] = field(default_factory=dict)  # see `Core.origins`
@@ -277,6 +281,9 @@ def _intent(state: SagaState, body: dict[str, Any]) -> None:
         decision=body.get("decision", 0),
         again=body.get("again"),
         place=state.number,
+        requested=state.number,
+        index=len(state.steps),
+        beside=body.get("beside", 0),
         key_lifetime_s=body.get("key_lifetime_s"),
         is_inherited=body.get("inherited", False),
     )
@@ -339,6 +346,9 @@ def _note(state: SagaState, body: dict[str, Any]) -> None:
         state.steps[body["call_id"]].unordered_until = state.number
     elif "same_as" in body:
         state.same_as[body["call_id"]] = body["same_as"]
+        if (step := state.steps.get(body["same_as"])) is not None:  # a call that awaits approval has none
+            step.requested = state.number
+            state.repeated[step.call_id] = step
     else:
         state.notes.append(Note(body, len(state.steps)))
 

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from types import TracebackType
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 from temporalio import workflow
 
@@ -17,6 +17,7 @@ from sagaproof.saga._engine import ending
 from sagaproof.saga._engine.admission import Call
 from sagaproof.saga._engine.approval import send_questions
 from sagaproof.saga._engine.core import Core
+from sagaproof.saga._engine.delivery import PATCH, Delivery, await_abandoned, delivering, mark_reported
 from sagaproof.saga._engine.ending import Ending, require_ending
 from sagaproof.saga._engine.escalation import send_case
 from sagaproof.saga._temporal.guard import Guard
@@ -27,8 +28,6 @@ from sagaproof.saga._temporal.remote import Remote
 from sagaproof.saga._tools.result import Outcome, Result
 from sagaproof.saga.aio import AsyncSaga
 from sagaproof.saga.errors import SagaMisuse
-
-T = TypeVar("T")
 
 _RESEND_S: Final = 5.0
 _RESEND_MAX_S: Final = 6 * 3600.0
@@ -69,19 +68,31 @@ class WorkflowSaga(AsyncSaga):
         named = [
             replace(call, call_id=core.next_call_id()) if call.call_id is None else call for call in calls
         ]
+        tools = engine.written_tools(core, named)
+        await await_abandoned(core, tools)
+        with delivering(core, tools) as delivery:
+            try:
+                return await self._call_with_approval(named, delivery)
+            except asyncio.CancelledError:
+                if delivery.successes and not workflow.patched(PATCH):
+                    mark_reported(core, delivery)
+                raise
+
+    async def _call_with_approval(self, calls: Sequence[Call], delivery: Delivery) -> list[Result]:
+        core = self._core
         decisions = len(core.state.decisions)
-        results = await self._turn(partial(engine.call_all, core, named))
-        for index, call in enumerate(named):
+        results = await self._turn(calls, delivery)
+        for index, call in enumerate(calls):
             while results[index].waits and await self._await_approval(decisions):
                 decisions = len(core.state.decisions)
-                results[index] = await self._turn(partial(engine.call, core, call))
+                (results[index],) = await self._turn([call], delivery)
         return results
 
-    async def _turn(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    async def _turn(self, calls: Sequence[Call], delivery: Delivery) -> list[Result]:
         self._stop_if_closing()
         self._turns += 1
         try:
-            results = await uninterrupted(work())
+            results = await uninterrupted(engine.serve(self._core, calls, delivery))
         finally:
             self._turns -= 1
         self._stop_if_closing()  # the calls are being undone, so the caller must not act on their results
