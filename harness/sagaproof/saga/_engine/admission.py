@@ -46,7 +46,13 @@ def recorded_result(step: StepState) -> Result:
 
 
 async def match_call_id(
-    core: Core, call_id: str, tool: Tool, args: dict[str, Any], kwargs: dict[str, Any]
+    core: Core,
+    call_id: str,
+    tool: Tool,
+    args: dict[str, Any],
+    kwargs: dict[str, Any],
+    *,
+    is_generated: bool = False,
 ) -> AdmittedCall | Result | None:
     """Handle a call id that was used before, as by a restarted agent. Return None for a new id.
 
@@ -68,7 +74,7 @@ async def match_call_id(
         if step.outcome is Outcome.OK and step.undo_state is UndoState.UNDONE:
             return refused(f"{tool.name} ({call_id}) was undone when saga {core.state.id!r} was given up")
         if not core.is_over:
-            await record_repeated_id(core, step)
+            await record_repeated_id(core, step, is_generated=is_generated)
             await checkpoint()
         if step.outcome is not None or core.is_over:
             return recorded_result(step)
@@ -162,7 +168,7 @@ async def admit(core: Core, call: Call, call_id: str, *, alone: bool) -> Admitte
         return refused(f"{tool.name} was not called: {error}")
     if (problem := id_problem(call_id)) is not None:
         return refused(f"{tool.name} was not called: the call id {call_id!r} is invalid: {problem}")
-    repeated = await match_call_id(core, call_id, tool, args, kwargs)
+    repeated = await match_call_id(core, call_id, tool, args, kwargs, is_generated=call.call_id is None)
     if repeated is not None:
         return repeated
     if tool.cls is EffectClass.READ:

@@ -111,6 +111,7 @@ class Core:
     is_ending: bool = False
     is_recovering: bool = False
     is_writing: bool = False
+    loaded: int = field(init=False)  # the number of records that earlier runners have written
     mutex: Mutex = field(init=False)
     key_ages: KeyAges = field(init=False)
     changed: Signal = field(init=False)
@@ -120,6 +121,7 @@ class Core:
     _spent_keys: SpentKeys | None = field(init=False, default=None)
 
     def __post_init__(self) -> None:
+        self.loaded = self.state.number
         self.unreported |= self.state.unreported.keys()
         self.changed = Signal(self.lock, self.config.port)
         self.in_flight = InFlightCalls(self.lock, self.changed)

@@ -28,20 +28,21 @@ def must_be_sent_anew(core: Core, step: StepState) -> bool:
     return bool(_later_writes(core.state, step)) and core.config.port.patched(PATCH)
 
 
-async def record_repeated_id(core: Core, step: StepState) -> None:
+async def record_repeated_id(core: Core, step: StepState, *, is_generated: bool) -> None:
     """Journal that a step is requested again under its id, if that changes which request is the latest.
 
-    A result that the agent has had before counts only after another repeat, so that a handler which replays
-    all its calls restores their order.
+    A late duplicate of a call that the agent has seen succeed asks for nothing. It counts only if it follows
+    a repeat, or a call of a later process: a handler that runs again expects its calls to apply in order.
     """
     state = core.state
-    is_unconfirmed = step.is_unsettled or step.call_id in core.unreported
-    others = state.steps if is_unconfirmed else state.repeated
-    if any(
-        other.requested > step.requested and _is_same_kind(step, other) and not _began_together(step, other)
-        for other in others.values()
-    ):
-        await core.write("note", {"call_id": step.call_id, "same_as": step.call_id})
+    may_be_wanted = is_generated or step.is_unsettled or step.call_id in core.unreported
+    for other in state.steps.values():
+        if other.requested <= step.requested:
+            continue
+        is_replay = step.is_repeated or other.is_repeated or step.requested < core.loaded <= other.requested
+        if (may_be_wanted or is_replay) and _is_same_kind(step, other) and not _began_together(step, other):
+            return await core.write("note", {"call_id": step.call_id, "same_as": step.call_id})
+    return None
 
 
 async def record_order(core: Core, tool: Tool, step: StepState) -> None:
@@ -64,8 +65,9 @@ async def record_order(core: Core, tool: Tool, step: StepState) -> None:
 
 def doubtful_repeats(state: SagaState) -> Iterator[str]:
     """Yield an instruction for each repeat that a call which was requested before it may have overwritten."""
-    for step in list(state.repeated.values()):
-        if step.outcome is not Outcome.OK or step.undo_state is UndoState.UNDONE or step.handled:
+    for step in state.ordered_steps():
+        stands = step.outcome is Outcome.OK and step.undo_state is not UndoState.UNDONE
+        if not step.is_repeated or not stands or step.handled:
             continue
         others = [
             other.call_id

@@ -158,6 +158,7 @@ class StepState:
     place: int = 0  # its place in the order of effects, as a count of records
     unordered_until: int = 0  # it may have been applied after any step with a place below this
     requested: int = 0  # when the agent last asked for it, as a count of records
+    is_repeated: bool = False  # the agent has asked for it more than once
     index: int = 0  # the number of steps before it
     beside: int = 0  # how many of the steps just before it were in flight when it began
     key_lifetime_s: float | None = None  # 0: the service ignores keys; None: no limit, or not recorded
@@ -202,7 +203,6 @@ class SagaState:
     steps: dict[str, StepState] = field(default_factory=dict)
     unsettled: dict[str, StepState] = field(default_factory=dict)
     unreported: dict[str, StepState] = field(default_factory=dict)
-    repeated: dict[str, StepState] = field(default_factory=dict)
     irreversible: dict[str, StepState] = field(default_factory=dict)
     same_as: dict[str, str] = field(default_factory=dict)
     origins: dict[str, dict[str, Any]] = field(default_factory=dict)  # see `Core.origins`
@@ -347,8 +347,7 @@ def _note(state: SagaState, body: dict[str, Any]) -> None:
     elif "same_as" in body:
         state.same_as[body["call_id"]] = body["same_as"]
         if (step := state.steps.get(body["same_as"])) is not None:  # a call that awaits approval has none
-            step.requested = state.number
-            state.repeated[step.call_id] = step
+            step.requested, step.is_repeated = state.number, True
     else:
         state.notes.append(Note(body, len(state.steps)))
 
