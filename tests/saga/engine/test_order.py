@@ -117,10 +117,10 @@ def test_an_unknown_order_of_two_restores_is_escalated(runtime_of, ticket, looku
     assert runtime.decide("s", Decision.handled("set it to new"), by="anna").ending.settled == "handled"
 
 
-def test_an_unknown_order_does_not_stop_a_saga_from_completing(runtime_of, ticket):
-    saga = interleaved(runtime_of(), ticket)
+def test_a_call_that_is_known_to_be_applied_last_completes(runtime_of, ticket):
+    saga = interleaved(runtime_of(lookup=ticket.lookup), ticket)
     solve(saga, "again")
-    assert saga.finish().status == "completed"
+    assert (saga.finish().status, ticket.status) == ("completed", "solved")
 
 
 @pytest.mark.parametrize("has_lookup", [False, True])

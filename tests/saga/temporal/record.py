@@ -3,11 +3,12 @@
 import asyncio
 import json
 import sys
+import threading
 from pathlib import Path
 
 from tests.saga.temporal.driver import FAST_TIMERS, driving, until_waiting
 from tests.saga.temporal.shop import Http
-from tests.saga.temporal.workflows import Bulk, Cart
+from tests.saga.temporal.workflows import Bulk, Cart, Impatient, Repeating
 from tests.temporal_server import development_server
 
 from sagaproof.saga import Decision, Found, NothingToUndo, PartialEffect
@@ -69,7 +70,53 @@ async def wide(order):
     assert (await order.handle.result())[0]["ok"] == 33
 
 
-STORIES = (completed, compensated, waiting, cancelled, closed_early, never_finished, wide)
+async def miss_deadline(order, *, waits):
+    """Let the first charge return only after the workflow's timer, and return the keys of all charges."""
+    expired = threading.Event()
+    order.service.script = {"charge": [lambda: expired.wait(60) and {"id": "ch_1"}]}
+    await order.start_workflow(Impatient, waits)
+    while not await order.events("timer_fired"):  # noqa: ASYNC110 - the server has to be polled
+        await asyncio.sleep(0.05)
+    expired.set()
+    assert await order.handle.result() == "completed"
+    return order.service.received("charge")
+
+
+async def deadline(order):
+    """A charge is tried again after `wait_for`."""
+    assert len(await miss_deadline(order, waits=True)) == 1
+
+
+async def abandoned(order):
+    """A charge is tried again while its cancelled call is still in flight."""
+    assert len(await miss_deadline(order, waits=False)) == 1
+
+
+async def repeat(order, tool, *, gives_up=False):
+    """Leave the first of three calls unknown, and return the status."""
+    order.service.script = {tool: [DOWN, DOWN]}
+    await order.start_workflow(Repeating, tool, gives_up)
+    return await order.handle.result()
+
+
+async def sent_anew(order):
+    """A convergent call is repeated after another one."""
+    assert await repeat(order, "label") == "completed"
+    assert len(set(order.service.received("label"))) == 3
+
+
+async def overtaken(order):
+    """A compensable call is repeated after another one."""
+    assert await repeat(order, "rename") == "escalated"
+
+
+async def overtaken_and_undone(order):
+    """The same saga is given up."""
+    assert await repeat(order, "rename", gives_up=True) == "escalated"
+
+
+REPEATS = (deadline, abandoned, sent_anew, overtaken, overtaken_and_undone)
+STORIES = (completed, compensated, waiting, cancelled, closed_early, never_finished, wide, *REPEATS)
 
 
 def without_traces(fields):

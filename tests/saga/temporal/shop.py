@@ -108,6 +108,16 @@ async def file(text: str):
     return serve("file", len(text))
 
 
+@tool(effect="convergent", **RETRIES)
+async def label(text: str, *, key: str):
+    return serve("label", (text, key))
+
+
+@tool(effect="compensable", undo=lambda step: serve("restore", step.key), **RETRIES)
+async def rename(text: str, *, key: str):
+    return serve("rename", (text, key))
+
+
 @activity.defn
 async def echo(text: str) -> str:
     return text
@@ -115,7 +125,7 @@ async def echo(text: str) -> str:
 
 def runtime(name, **options):
     return TemporalRuntime(
-        [quote, hold, charge, mail, forgetful, file],
+        [quote, hold, charge, mail, forgetful, file, label, rename],
         desk=CallableDesk(lambda case, key: serve("desk", (case, key), 17)),
         desk_retry=TWICE,
         redact=["pin"],

@@ -1,4 +1,4 @@
-"""The workflows of the tests. The recorded histories fix the commands of `Order`, `Cart` and `Bulk`."""
+"""The workflows of the tests. The recorded histories fix the commands of those that `record.py` starts."""
 
 import asyncio
 from contextlib import suppress
@@ -134,6 +134,38 @@ class Parent:
     @workflow.signal
     def fail(self) -> None:
         self.must_fail = True
+
+
+@workflow.defn
+class Impatient:
+    """Charges under a deadline and then again. Unless it `waits`, it does not await the cancelled call."""
+
+    @workflow.run
+    async def run(self, waits: bool) -> str:
+        async with RUNTIMES["saga"].start() as saga:
+            first = asyncio.create_task(saga.call("charge"))
+            if waits:
+                with suppress(TimeoutError):
+                    await asyncio.wait_for(first, 0.01)
+            else:
+                await asyncio.sleep(0.01)
+                first.cancel()
+            await saga.call("charge")
+        return saga.ending.status.value
+
+
+@workflow.defn
+class Repeating:
+    """Calls a tool with the texts A, B and A, whatever the results."""
+
+    @workflow.run
+    async def run(self, tool: str, gives_up: bool) -> str:
+        async with RUNTIMES["impatient"].start() as saga:
+            for text in "ABA":
+                await saga.call(tool, {"text": text})
+            if gives_up:
+                await saga.give_up()
+        return saga.ending.status.value
 
 
 @workflow.defn
