@@ -86,6 +86,15 @@ def test_a_convergent_call_is_sent_anew(resume, account, fault, between):
     assert (saga.finish().status, account.plan) == ("completed", "A")
 
 
+def test_its_first_request_cannot_arrive_late(resume, account):
+    saga = resume("convergent")
+    account.faults = [REQUEST_LOST]
+    for plan in "ABAC":
+        set_plan(saga, plan)
+    account.set_plan("A", key="s/call_1")
+    assert (saga.finish().status, account.plan) == ("completed", "C")
+
+
 @pytest.mark.parametrize("effect", ["reversible", "compensable"])
 @pytest.mark.parametrize("between", ["set_plan", "change_plan"])
 @pytest.mark.parametrize("hooks", [[], ["lookup"], ["before"], ["before", "ref"]], ids=str)

@@ -28,12 +28,16 @@ from sagaproof.saga.tool import EffectClass, Tool
 
 @dataclass(slots=True)
 class AdmittedCall:
-    """A call that may be sent. A read has no step; a resumed call may have been sent before."""
+    """A call that may be sent. A read has no step; a resumed call may have been sent before.
+
+    An overtaken call only settles its step. If it succeeds, the request is admitted again.
+    """
 
     tool: Tool
     kwargs: dict[str, Any]
     step: StepState | None = None
     is_resumed: bool = False
+    is_overtaken: bool = False
     read_key: str = ""
     read_id: str = ""
 
@@ -97,21 +101,22 @@ async def match_arguments(
         if core.is_over:
             return None  # it began to end while this call waited
         for step in _unconfirmed_steps(core):
-            is_equal = _is_same_call(core, step, tool, args)
-            if (
-                is_equal
-                and not _is_same_turn(core, step.call_id, call_id)
-                and not must_be_sent_anew(core, step)
-            ):
+            if _is_same_turn(core, step.call_id, call_id) or not _is_same_call(core, step, tool, args):
+                continue
+            is_overtaken = must_be_sent_anew(core, step)
+            if step.is_unsettled or not is_overtaken:
                 break
         else:
             return None
-        await core.write("note", {"call_id": call_id, "same_as": step.call_id})
+        # A call that will be sent anew keeps its id free for that.
+        await core.write(
+            "note", {"call_id": step.call_id if is_overtaken else call_id, "same_as": step.call_id}
+        )
         await checkpoint()
         if not step.is_unsettled or (step.partial and step.cls > EffectClass.CONVERGENT):
             return recorded_result(step)
         core.in_flight.add(step.call_id)
-        return AdmittedCall(tool, kwargs, step, is_resumed=True)
+        return AdmittedCall(tool, kwargs, step, is_resumed=True, is_overtaken=is_overtaken)
 
 
 def _unconfirmed_steps(core: Core) -> Iterator[StepState]:

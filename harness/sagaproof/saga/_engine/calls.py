@@ -225,10 +225,14 @@ async def _run_turn(
     results = iter(await core.config.port.gather([execute(core, entry) for entry in sendable]))
     finalized = []
     for request, call_id, admission in zip(requested, call_ids, admitted, strict=True):
-        result = next(results) if isinstance(admission, AdmittedCall) else admission
+        entry = admission
+        result = next(results) if isinstance(entry, AdmittedCall) else entry
+        while isinstance(entry, AdmittedCall) and entry.is_overtaken and result.ok:
+            entry = await admit(core, request, call_id, alone=alone)
+            result = await execute(core, entry) if isinstance(entry, AdmittedCall) else entry
         if result.ok:
             delivery.successes.append(call_id)
-        finalized.append(_finalize_result(core, request, admission, result))
+        finalized.append(_finalize_result(core, request, entry, result))
     return finalized
 
 

@@ -3,8 +3,9 @@
 The repeat keeps the key of the first call, so that nothing is applied twice. If that call had arrived, the
 service only replays its response, and B remains. If not, A is applied after B, and must be undone before it.
 
-A convergent call is therefore sent anew, which is always safe. For any other, the order of requests and what
-is known about the order of effects are journalled. An ending that depends on an unknown order is escalated.
+So the order of requests, and what is known about the order of effects, are journalled, and an ending that
+depends on an unknown order is escalated. A convergent call can avoid that, since it is safe to apply twice:
+once the first key is used up, so that its request cannot arrive late, the call is sent anew.
 """
 
 from __future__ import annotations
@@ -74,12 +75,20 @@ def doubtful_repeats(state: SagaState) -> Iterator[str]:
             for other in _later_writes(state, step)
             if other.requested < step.requested and _may_overlap(step, other)
         ]
-        if others:
+        if others and not _was_made_again(state, step):
             yield (
                 f"{step.call_id}: check that the effect of {step.tool} is in place. The call was repeated "
                 f"after {', '.join(others)} but may have been applied earlier, so a field that both set may "
                 "be wrong."
             )
+
+
+def _was_made_again(state: SagaState, step: StepState) -> bool:
+    return any(
+        other.requested > step.requested and other.outcome is Outcome.OK
+        for other in state.ordered_steps()
+        if (other.tool, other.args) == (step.tool, step.args)
+    )
 
 
 def doubtful_restores(core: Core) -> Iterator[str]:
