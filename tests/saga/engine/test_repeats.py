@@ -86,7 +86,7 @@ def test_a_convergent_call_is_sent_anew(resume, account, fault, between):
     assert (saga.finish().status, account.plan) == ("completed", "A")
 
 
-def test_its_first_request_cannot_arrive_late(resume, account):
+def test_the_first_request_of_a_call_that_was_sent_anew_cannot_arrive_late(resume, account):
     saga = resume("convergent")
     account.faults = [REQUEST_LOST]
     for plan in "ABAC":
@@ -98,7 +98,7 @@ def test_its_first_request_cannot_arrive_late(resume, account):
 @pytest.mark.parametrize("effect", ["reversible", "compensable"])
 @pytest.mark.parametrize("between", ["set_plan", "change_plan"])
 @pytest.mark.parametrize("hooks", [[], ["lookup"], ["before"], ["before", "ref"]], ids=str)
-def test_any_other_call_is_not_applied_twice_but_escalated(resume, account, effect, between, hooks):
+def test_a_call_with_an_undo_is_not_sent_anew_but_escalated(resume, account, effect, between, hooks):
     options = {"lookup": account.lookup, "before": lambda _: account.plan, "ref": "id"}
     saga = resume(effect, **{name: options[name] for name in hooks if name != "lookup"})
     account.faults = [RESPONSE_LOST]
@@ -111,7 +111,7 @@ def test_any_other_call_is_not_applied_twice_but_escalated(resume, account, effe
 
 
 @pytest.mark.parametrize("effect", ["convergent", "reversible", "compensable", "irreversible"])
-def test_so_is_a_call_that_is_repeated_under_its_id_after_a_crash(resume, account, crash, effect):
+def test_an_overtaken_repeat_under_its_own_id_is_escalated(resume, account, crash, effect):
     account.faults = [(crash, True)]
     with pytest.raises(crash):
         set_plan(resume(effect, lookup=account.lookup), "A", "first")
@@ -207,7 +207,7 @@ def test_a_retry_of_one_call_of_a_turn_needs_no_case(resume, account):
 
 
 @pytest.mark.parametrize("effect", ["convergent", "reversible"])
-def test_nor_does_a_turn_that_is_replayed_call_by_call(resume, account, crash, effect):
+def test_a_turn_that_is_replayed_call_by_call_needs_no_case(resume, account, crash, effect):
     account.faults = [(crash, True), (crash, True)]
     with pytest.raises(crash):
         resume(effect).call_all([Call("set_plan", {"plan": plan}, plan) for plan in "AB"])
