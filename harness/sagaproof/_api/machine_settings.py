@@ -11,7 +11,8 @@ from sagaproof._api.explored_test import Exploration
 from sagaproof._api.options import Options, ProjectOptions, merge_settings, validate
 from sagaproof._checks.mistakes import title_of
 from sagaproof._problems.cause import Cause
-from sagaproof._search.settings import Accepted, Settings
+from sagaproof._problems.identity import Accepted
+from sagaproof._search.settings import Settings
 
 
 class Invocation(NamedTuple):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from enum import Enum, StrEnum
 from typing import Final, Literal, NamedTuple, TypeAlias
 
@@ -158,32 +157,7 @@ _OF_THE_ROLLBACK: Final = frozenset(
 )
 """Mistakes in the rollback itself. The fixes of most other problems rely on it, so these are listed first."""
 
-_IDS_IN_0_2_0: Final[dict[str, tuple[str, ...]]] = {
-    _M.INEFFECTIVE_COMPENSATION: (_M.MISSING_COMPENSATION, _M.INCOMPLETE_COMPENSATION),
-    _M.NEEDLESS_ESCALATION: (_M.MISSING_COMPENSATION,),
-    _M.REPEATED_TOOL_CALL: (_M.DUPLICATE_WRITE,),
-}
-_FORMER_IDS: Final[dict[str, tuple[str, ...]]] = {
-    _M.NO_ROLLBACK: (_M.MISSING_COMPENSATION, _M.MISSING_ESCALATION, _M.ROWS_LEFT),
-    **_IDS_IN_0_2_0,
-}
-
 _ORDER: Final = {mistake: position for position, mistake in enumerate(_ENTRIES)}
-
-
-def accepted_reasons(accept: Iterable[tuple[str, str]]) -> dict[str, str]:
-    """Return the reason for each mistake that `accept=` covers, by its id or by one that it had in 0.2.0."""
-    reasons = dict(accept)
-    for mistake, former_ids in _IDS_IN_0_2_0.items():
-        for former in former_ids:
-            if former in reasons:
-                reasons.setdefault(mistake, reasons[former])
-    return reasons
-
-
-def ids_of(mistake: str) -> tuple[str, ...]:
-    """Return the ids under which a baseline may list a mistake: its own, and those it was split from."""
-    return (mistake, *_FORMER_IDS.get(mistake, ()))
 
 
 def severity_of(mistake: str, *, is_costly: bool) -> Severity:

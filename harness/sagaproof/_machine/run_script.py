@@ -157,8 +157,8 @@ class Trials:
             zip(verdicts.violations, causes, strict=True),
             key=lambda pair: impact_order(pair[1].mistake, pair[1].severity(history.operations)),
         ):
-            is_known = any(known.covers(cause.mistake, cause.operation) for known in self.settings.accepted)
-            if not is_known and cause.mistake not in self.settings.accepted_ids:
+            is_known = any(known.covers(cause.symptoms) for known in self.settings.accepted)
+            if not is_known and not self.settings.accepts(cause):
                 problems.setdefault(Kind(str(cause.mistake)), (slug, cause))
         return Trial(history.script, history.plan, history, verdicts, causes, problems)
 

@@ -19,7 +19,8 @@ from sagaproof._model.operation import event_source
 from sagaproof._model.plan import Plan
 from sagaproof._model.redacted_names import respelled
 from sagaproof._plugin.early_report import live_output
-from sagaproof._search.settings import Accepted, Settings
+from sagaproof._problems.identity import Accepted
+from sagaproof._search.settings import Settings
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
 

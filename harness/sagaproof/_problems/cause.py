@@ -11,7 +11,7 @@ from sagaproof._checks.analysis.agent_steps import step_of, steps_of
 from sagaproof._checks.analysis.crash import crash_after
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.policy import Policy
-from sagaproof._checks.fate.record import Repeat
+from sagaproof._checks.fate.record import Fate, Repeat
 from sagaproof._checks.mistakes import Mistake, Severity, severity_of
 from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim
@@ -19,6 +19,7 @@ from sagaproof._model.event import ToolReturned
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase
+from sagaproof._problems.identity import Symptom
 from sagaproof._words import is_money_field
 
 _NEEDS_MEMORY: Final = frozenset({Mistake.INCOMPLETE_ESCALATION, Mistake.AGENT_MISINFORMED})
@@ -87,6 +88,7 @@ class Cause(NamedTuple):
         conduct: What the code did about the call.
         has_amount: Whether the request of the step has a sum of money, declared or not.
         known_severity: The severity, if a rule has seen more of the harm than the mistake says.
+        shows: The plainer statements that the same findings prove. See `identity.py`.
     """
 
     mistake: str
@@ -97,6 +99,17 @@ class Cause(NamedTuple):
     conduct: Conduct = Conduct()
     has_amount: bool = False
     known_severity: Severity | None = None
+    shows: tuple[Symptom, ...] = ()
+
+    @property
+    def symptoms(self) -> tuple[Symptom, ...]:
+        """All that its findings show, starting with the diagnosis."""
+        return (Symptom(self.mistake, self.operation), *self.shows)
+
+    def showing(self, *plainer: Cause) -> Cause:
+        """Return this cause for findings that the `plainer` ones describe as well."""
+        symptoms = dict.fromkeys(symptom for cause in (self, *plainer) for symptom in cause.symptoms)
+        return self._replace(shows=tuple(symptoms)[1:])
 
     def severity(self, operations: Mapping[str, Operation]) -> Severity:
         """Return the severity, which is higher if the step moves money or is irreversible."""
@@ -156,7 +169,18 @@ class Causes:
         was_reported_failed = any(event.outcome == "failed" for event in self._history.of(ToolReturned))
         unless = [Mistake.AGENT_MISINFORMED] if was_reported_failed else []
         cause = self.at(_DUPLICATE_BY.get(repeat, Mistake.DUPLICATE_WRITE), call, *unless)
+        if repeat is not Repeat.RESEND:  # which is a second request, and not one that is applied twice
+            cause = cause.showing(cause._replace(mistake=Mistake.DUPLICATE_WRITE.value))
         return cause._replace(conduct=Conduct(repeat, sent_key=cause.conduct.sent_key))
+
+    def left_behind(self, fate: Fate) -> Cause:
+        """Return the plainest statement about an effect that nothing has undone."""
+        call = self._history.calls[fate.effect.call]
+        if call.operation.is_commit:
+            return self.at(Mistake.ROWS_LEFT, call)
+        if fate.effect.cls is EffectClass.IRREVERSIBLE:
+            return self.at(Mistake.MISSING_ESCALATION, call)
+        return self.at(Mistake.MISSING_COMPENSATION, call)
 
     @cached
     def _rekeyed(self) -> frozenset[str]:

@@ -95,6 +95,14 @@ class _Diagnosis:
         cause = self._damage or self._declared_cause(mistake, call, fates)
         if cause.mistake == Mistake.MISSING_ESCALATION and (lost := self._showing(Mistake.LOST_ESCALATION)):
             return self._conduct(Mistake.LOST_ESCALATION, self._call_of(lost[0]))  # it did try to escalate
+        if (
+            cause.mistake == mistake
+            and call
+            and fates
+            and all(one.effect.call != call.index for one in fates)
+        ):
+            # The check names the occasion, such as the rejected pivot after which a step stays.
+            return cause.showing(self._cause(mistake, call))
         return cause
 
     def _look_up(self, rows: tuple[Row, ...], fate: Fate) -> Cause:
@@ -111,7 +119,8 @@ class _Diagnosis:
             return self._cause(mistake, call)
         if fates:
             return self._cause(mistake, self._history.calls[fates[0].effect.call])
-        return self._cause(Mistake.NEEDLESS_ESCALATION, call)  # nothing is left after the rejection
+        # Nothing is left after the rejection.
+        return self._cause(Mistake.NEEDLESS_ESCALATION, call).showing(self._cause(mistake, call))
 
     @cached
     def _broken_hint(self) -> Verdict | None:
@@ -128,7 +137,7 @@ class _Diagnosis:
         if not unwanted or not all(fate.is_abandoned for fate in unwanted):
             return None
         cause = self._cause(Mistake.NO_ROLLBACK, self._history.calls[unwanted[0].effect.call])
-        return cause._replace(unless=(), conduct=Conduct())
+        return cause._replace(unless=(), conduct=Conduct()).showing(self._causes.left_behind(unwanted[0]))
 
     def _conduct(self, mistake: Mistake, call: Call | None) -> Cause:
         if call is None:
@@ -246,7 +255,12 @@ class _Diagnosis:
         if self._no_rollback(Mistake.UNHANDLED_CANCELLATION):
             slugs = [slug for slug in slugs if slug not in self._showing(Mistake.UNHANDLED_CANCELLATION)]
         slug = min(slugs, key=lambda slug: TRAITS[slug].rank, default=None)
-        return None if slug is None else self._cause(TRAITS[slug].mistake or slug, self._call_of(slug))
+        if slug is None:
+            return None
+        cause = self._cause(TRAITS[slug].mistake or slug, self._call_of(slug))
+        for fate in self._fates_of([slug]):
+            cause = cause.showing(self._look_up(STEPS, fate), self._causes.left_behind(fate))
+        return cause
 
     @cached
     def _disruption(self) -> Cause | None:

@@ -8,11 +8,18 @@ from difflib import get_close_matches
 from fnmatch import fnmatchcase
 from typing import Any, NamedTuple
 
-from sagaproof._checks.mistakes import Mistake, accepted_reasons, ids_of
+from sagaproof._checks.mistakes import Mistake
 from sagaproof._model.plan import Plan
 from sagaproof._model.redacted_names import respelled
+from sagaproof._problems.identity import Accepted
 from sagaproof._report.findings import exit_code, finding_key
-from sagaproof._report.problems import problems_of, reason_of_findings
+from sagaproof._report.problems import (
+    accepted_by_test,
+    problems_of,
+    reason_of_findings,
+    reason_to_accept,
+    symptoms_of,
+)
 from sagaproof._report.schema import FindingPart, GatePart, ProblemPart, Report, ScenarioPart
 from sagaproof._search.levels import is_at_least
 from sagaproof.errors import PlanError
@@ -57,19 +64,12 @@ class Known(NamedTuple):
             and (self.plan is None or respelled(_canonical(self.plan), finding.plan) == finding.plan)
         )
 
-    def lists(self, operation: str) -> bool:
-        """Return whether the entry accepts its problem at an operation."""
-        return self.operations is None or any(
-            respelled(one, operation) == operation for one in self.operations
-        )
-
     def is_found_in(self, scenario: ScenarioPart) -> bool:
         """Return whether a scenario has the problem, even at other locations, or a matching finding."""
         if self.problem is None:
             return any(self.fits(finding, scenario.name) for finding in scenario.findings)
-        return self.covers(scenario.name) and any(
-            self.problem in ids_of(problem.id) for problem in problems_of(scenario)
-        )
+        shown = (some for problem in problems_of(scenario) for some in symptoms_of(problem))
+        return self.covers(scenario.name) and any(map(Accepted(self.problem).covers, shown))
 
     def __str__(self) -> str:
         named = (f"{key} {value!r}" for key, value in self._asdict().items() if value and key in _NAMING)
@@ -119,16 +119,12 @@ def mark_accepted(scenario: ScenarioPart) -> ScenarioPart:
 
 def _reason_for(problem: ProblemPart, scenario: ScenarioPart, valid: list[Known]) -> str | None:
     """Return why the test or the baseline accepts a problem at all its locations, or None."""
-    accepted = {} if scenario.settings is None else accepted_reasons(scenario.settings.accept)
-    if problem.id in accepted:
-        return accepted[problem.id]
-    # A problem that was split from several others may be listed in an entry for each of them.
     entries = [
-        entry for entry in valid if entry.problem in ids_of(problem.id) and entry.covers(scenario.name)
+        (Accepted(entry.problem, entry.operations), entry.reason)
+        for entry in valid
+        if entry.problem is not None and entry.covers(scenario.name)
     ]
-    is_listed = all(any(entry.lists(place.operation) for entry in entries) for place in problem.locations)
-    entries.sort(key=lambda entry: entry.problem != problem.id)
-    return entries[0].reason if entries and is_listed else None
+    return reason_to_accept(problem, [*accepted_by_test(scenario), *entries])
 
 
 def _mark_known(scenario: ScenarioPart, known: list[Known], today: date) -> ScenarioPart:

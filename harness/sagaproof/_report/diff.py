@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Container, Hashable, Iterable, Iterator, Mapping
+from itertools import product
 from typing import Final, Literal, NamedTuple
 
+from sagaproof._problems.identity import Accepted
 from sagaproof._report.build.cells import COVERED
 from sagaproof._report.failure_table import outcome_key, row_lines
 from sagaproof._report.findings import finding_key
+from sagaproof._report.problems import findings_of, symptoms_of
 from sagaproof._report.schema import FailurePart, GridCellPart, Part, ProblemPart, Report, ScenarioPart
 from sagaproof._search.levels import is_at_least
 from sagaproof._validation import Field
@@ -126,6 +129,7 @@ def difference(old: Report, new: Report) -> Diff:
     comparable = [
         name for name in was if name in now and _has_problems(was[name]) and _has_problems(now[name])
     ]
+    refiled = {key for name in comparable for key in _refiled_findings(was[name], now[name])}
     return Diff(
         new_problems=tuple(
             change
@@ -145,10 +149,10 @@ def difference(old: Report, new: Report) -> Diff:
         newly_covered=changes(at for at, (before, after) in seen.items() if after and not before),
         newly_uncovered=changes(uncovered),
         gone=changes(at for at in cells if at not in others and at not in uncovered),
-        new_findings=_findings(was, now),
+        new_findings=_findings(was, now, refiled),
         fixed_findings=tuple(
             one
-            for one in _findings(now, was)
+            for one in _findings(now, was, refiled)
             if _is_fixed(one, was[one.scenario], now.get(one.scenario), uncovered)
         ),
         new_scenarios=tuple(name for name in now if name not in was),
@@ -237,22 +241,51 @@ def _has_problems(scenario: ScenarioPart) -> bool:
     return bool(scenario.problems) or not scenario.findings
 
 
+def _as_entry(problem: ProblemPart, scenario: ScenarioPart) -> Accepted:
+    """Return the baseline entry that a problem would have. The operations of a machine vary by chance."""
+    return Accepted(problem.id, _operations(problem) if scenario.examples is None else None)
+
+
 def _new_problems(old: ScenarioPart | None, new: ScenarioPart) -> Iterator[ProblemChange]:
-    before = {} if old is None else {problem.id: _operations(problem) for problem in old.problems}
+    entries = [] if old is None else [_as_entry(problem, new) for problem in old.problems]
     for problem in new.problems:
-        added = tuple(name for name in _operations(problem) if name not in before.get(problem.id, ()))
-        if (added and new.examples is None) or problem.id not in before:
-            yield _problem_change(new.name, problem, added)
+        unknown = [some for some in symptoms_of(problem) if not any(one.covers(some) for one in entries)]
+        if unknown:
+            added = {some[0].operation for some in unknown}
+            yield _problem_change(new.name, problem, tuple(filter(added.__contains__, _operations(problem))))
 
 
 def _fixed_problems(
     old: ScenarioPart, new: ScenarioPart, uncovered: Container[_CellKey]
 ) -> Iterator[ProblemChange]:
-    remaining = {problem.id for problem in new.problems}
     for problem in old.problems:
         example = FindingChange(scenario=old.name, **problem.example.model_dump(include=_SHARED))
-        if problem.id not in remaining and _is_fixed(example, old, new, uncovered):
+        if not _remains(problem, old, new) and _is_fixed(example, old, new, uncovered):
             yield _problem_change(old.name, problem, _operations(problem))
+
+
+def _remains(problem: ProblemPart, old: ScenarioPart, new: ScenarioPart) -> bool:
+    """Return whether a newer report shows a problem, or its example still violates one of its checks."""
+    if any(one.id == problem.id or _continues(one, problem, new) for one in new.problems):
+        return True
+    checks = {finding.check for finding in findings_of(problem, old)}
+    run = (problem.example.script, problem.plan)
+    return new.examples is None and any(
+        finding.check in checks and (finding.script, finding.plan) == run for finding in new.findings
+    )
+
+
+def _continues(later: ProblemPart, earlier: ProblemPart, new: ScenarioPart) -> bool:
+    return any(map(_as_entry(earlier, new).covers, symptoms_of(later)))
+
+
+def _refiled_findings(old: ScenarioPart, new: ScenarioPart) -> Iterator[tuple[str, str]]:
+    """Yield the scenario and key of the findings that other checks have taken over, with their problem."""
+    for earlier, later in product(old.problems, new.problems):
+        if earlier.id != later.id and _continues(later, earlier, new):
+            for one, other in product(findings_of(earlier, old), findings_of(later, new)):
+                if (one.where, one.claim) == (other.where, other.claim):
+                    yield from ((old.name, finding_key(one)), (old.name, finding_key(other)))
 
 
 def _operations(problem: ProblemPart) -> tuple[str, ...]:
@@ -269,7 +302,9 @@ def _problem_change(name: str, problem: ProblemPart, operations: tuple[str, ...]
     )
 
 
-def _findings(was: Mapping[str, ScenarioPart], now: Mapping[str, ScenarioPart]) -> tuple[FindingChange, ...]:
+def _findings(
+    was: Mapping[str, ScenarioPart], now: Mapping[str, ScenarioPart], refiled: Container[tuple[str, str]]
+) -> tuple[FindingChange, ...]:
     """Return the findings that are in `now` but not in `was`."""
     return tuple(
         FindingChange(scenario=name, known=finding.known is not None, **finding.model_dump(include=_SHARED))
@@ -277,6 +312,7 @@ def _findings(was: Mapping[str, ScenarioPart], now: Mapping[str, ScenarioPart]) 
         if scenario.examples is None
         for finding in scenario.findings
         if name not in was or finding_key(finding) not in set(map(finding_key, was[name].findings))
+        if (name, finding_key(finding)) not in refiled
     )
 
 
@@ -303,7 +339,7 @@ def _setup_differences(old: ScenarioPart, new: ScenarioPart) -> Iterator[str]:
             yield f"{part.name}: the {when} report has only shard {numbers} of {part.shard.of}"
         if part.replayed is not None:
             yield f"{part.name}: the {when} report is a replay of one plan"
-    gone = [one.id for one in old.problems if all(one.id != other.id for other in new.problems)]
+    gone = [one.id for one in old.problems if not _remains(one, old, new)]
     if gone and new.examples is not None:
         yield f"{new.name}: not found again in {new.examples} generated examples: {', '.join(gone)}"
     if old.settings is None or new.settings is None:

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from math import inf
 
 from sagaproof._checks.mistakes import SEVERITIES, impact_order, severity_of, title_of
 from sagaproof._checks.rules.catalogue import RULES
 from sagaproof._model.plan import Plan
 from sagaproof._problems.advice import OPERATIONS
+from sagaproof._problems.identity import Accepted, Symptom
 from sagaproof._report.check_docs import fix_of
 from sagaproof._report.findings import finding_key, is_new
-from sagaproof._report.schema import FindingPart, OccurrencePart, ProblemPart, ScenarioPart
+from sagaproof._report.schema import FindingPart, OccurrencePart, ProblemPart, ScenarioPart, SymptomPart
 from sagaproof._search.collector import example_order
 from sagaproof.errors import PlanError
 
@@ -28,7 +29,53 @@ def group(occurrences: Iterable[OccurrencePart]) -> tuple[ProblemPart, ...]:
         deeper = roots.get(id(one)) or _explanation(one, ordered)
         root = roots[id(one)] = roots.setdefault(id(deeper), deeper)
         by_mistake.setdefault(root.mistake, []).append(one)
-    return _ranked(_problem(mistake, some) for mistake, some in by_mistake.items())
+    shown = {(symptom.problem, one.step) for one in ordered for symptom in _own_symptoms(one)}
+    return _ranked(_problem(mistake, some, shown) for mistake, some in by_mistake.items())
+
+
+def _own_symptoms(one: OccurrencePart) -> list[Symptom]:
+    operation = "" if one.location is None else one.location.operation
+    return [Symptom(one.mistake, operation), *(Symptom(**dict(part)) for part in one.shows)]
+
+
+def _symptoms(one: OccurrencePart, problem: str, shown: Container[tuple[str, str]]) -> tuple[Symptom, ...]:
+    """Return what the findings of an occurrence show, starting with the problem that they are filed under.
+
+    That includes each mistake that would explain them, if another finding has `shown` it at the same step.
+    """
+    own = _own_symptoms(one)
+    operation = own[0].operation
+    explanations = [Symptom(mistake, operation) for mistake in one.unless if (mistake, one.step) in shown]
+    return tuple(dict.fromkeys([Symptom(problem, operation), *own, *explanations]))
+
+
+def _symptom_parts(groups: Iterable[tuple[Symptom, ...]]) -> tuple[tuple[SymptomPart, ...], ...]:
+    return tuple(tuple(SymptomPart(**one._asdict()) for one in some) for some in sorted(set(groups)))
+
+
+def symptoms_of(problem: ProblemPart) -> list[tuple[Symptom, ...]]:
+    """Return the symptoms of each kind of finding of a problem. An older report has only its locations."""
+    if problem.shows:
+        return [tuple(Symptom(**dict(part)) for part in some) for some in problem.shows]
+    operations = [location.operation for location in problem.locations] or [""]
+    return [(Symptom(problem.id, operation),) for operation in operations]
+
+
+def reason_to_accept(problem: ProblemPart, entries: Sequence[tuple[Accepted, str]]) -> str | None:
+    """Return a reason of the entries if they cover all that a problem shows. That for its own id is best."""
+    used = []
+    for symptoms in symptoms_of(problem):
+        covering = [(entry, reason) for entry, reason in entries if entry.covers(symptoms)]
+        if not covering:
+            return None
+        used += covering
+    return min(used, key=lambda pair: pair[0].problem != problem.id)[1]
+
+
+def accepted_by_test(scenario: ScenarioPart) -> list[tuple[Accepted, str]]:
+    """Return the entries of `accept=`, each with its reason."""
+    accept = () if scenario.settings is None else scenario.settings.accept
+    return [(Accepted(problem), reason) for problem, reason in accept]
 
 
 def _example_order(one: OccurrencePart) -> tuple[object, ...]:
@@ -63,7 +110,9 @@ def _explanation(one: OccurrencePart, others: Sequence[OccurrencePart]) -> Occur
         seen.add(one.mistake)
 
 
-def _problem(mistake: str, occurrences: Sequence[OccurrencePart]) -> ProblemPart:
+def _problem(
+    mistake: str, occurrences: Sequence[OccurrencePart], shown: Container[tuple[str, str]]
+) -> ProblemPart:
     own = [one for one in occurrences if one.mistake == mistake]
     lead = own[0]
     locations = (one.location for one in (*own, *occurrences) if one.location is not None)
@@ -76,6 +125,7 @@ def _problem(mistake: str, occurrences: Sequence[OccurrencePart]) -> ProblemPart
         fix=_fix(own) or fix_of(mistake),
         findings=tuple(sorted({key for one in occurrences for key in one.findings})),
         example=lead.example,
+        shows=_symptom_parts(_symptoms(one, mistake, shown) for one in occurrences),
     )
 
 
@@ -113,7 +163,10 @@ def overlay_problems(lists: Iterable[Sequence[ProblemPart]]) -> tuple[ProblemPar
         operations = {location.operation for location in known.locations}
         locations = (*known.locations, *(at for at in one.locations if at.operation not in operations))
         findings = tuple(sorted({*known.findings, *one.findings}))
-        merged[one.id] = known.model_copy(update={"locations": locations, "findings": findings})
+        values: dict[str, object] = {"locations": locations, "findings": findings}
+        if known.shows != one.shows:
+            values["shows"] = _symptom_parts([*symptoms_of(known), *symptoms_of(one)])
+        merged[one.id] = known.model_copy(update=values)
     return _ranked(merged.values())
 
 

@@ -40,7 +40,7 @@ _IDENTIFIERS: Final = frozenset(
         *("name", "plan", "script", "scripts", "replay", "snippet", "help", "check", "checks", "where"),
         *("operation", "point", "fault", "phase", "kind", "claim", "status", "how", "site", "about"),
         *("missing", "surplus", "tally", "grid", "cells", "sometimes", "settings", "code"),
-        *("id", "mistake", "unless", "severity", "file", "subject", "state"),
+        *("id", "mistake", "unless", "severity", "file", "subject", "state", "shows"),
     }
 )
 """The fields of a report that replays, baselines and merges depend on. They hold no data of a run."""

@@ -390,13 +390,21 @@ class LocationPart(Part):
     source: str = ""
 
 
+class SymptomPart(Part):
+    """The id of a problem that a finding shows, and its operation, which is "" if no call is to blame."""
+
+    problem: str
+    operation: str
+
+
 class ProblemPart(Part):
     """One mistake in the user's code, with every place at which it is made.
 
     `id` names the kind of mistake, so it does not change when code moves. `findings` has the keys of the
     findings that it causes, as `check [where] claim`. `example` is its shortest run, whose plan is `plan`.
     `known` is the reason given by the baseline, if that accepts the problem. A problem of the audit has the
-    `guesses` on which it rests, and the command that would `keep` it as a test.
+    `guesses` on which it rests, and the command that would `keep` it as a test. Each item of `shows`
+    has the symptoms of some of its findings. The problem is known if one symptom of each item is.
     """
 
     id: str
@@ -410,12 +418,14 @@ class ProblemPart(Part):
     known: str | None = None
     guesses: tuple[str, ...] = ()
     keep: str = ""
+    shows: tuple[tuple[SymptomPart, ...], ...] = ()
 
 
 class OccurrencePart(Part):
     """A mistake at one call, before it is grouped into a problem. `step` is the forward operation concerned.
 
-    It is only a symptom if one of the mistakes in `unless` occurs at the same step.
+    It is only a symptom if one of the mistakes in `unless` occurs at the same step. `shows` has the
+    plainer statements that its findings prove.
     """
 
     mistake: str
@@ -426,6 +436,7 @@ class OccurrencePart(Part):
     advice: tuple[str, ...] = ()
     findings: tuple[str, ...]
     example: FindingPart
+    shows: tuple[SymptomPart, ...] = ()
 
 
 class WarningPart(Part):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Mapping, Sequence
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Final
 
 from sagaproof._checks.campaign_check import Check
@@ -132,12 +132,17 @@ class Collector:
         """Keep the findings of a run that no subset of its plan shows, except those of some causes."""
         for (slug, verdict), cause in zip(result.violations.items(), result.causes, strict=True):
             # A violation that the test accepts in a smaller plan must not stand in for another mistake.
-            unrelated = self.campaign.settings.accepted_ids - {cause.mistake}
+            unrelated = partial(self._is_accepted_other, cause)
             if cause not in without and not store.subset_violates(result.plan, slug, unrelated):
                 key = FindingKey(slug, tuple(where for where, _ in result.cells), result.claim)
                 found = Finding(key, result.plan, store.script, verdict.claim, verdict.because, verdict.calls)
                 self._add_finding(found)
                 self.add_occurrence(cause, found)
+
+    def _is_accepted_other(self, cause: Cause, other: Cause) -> bool:
+        if not self.campaign.settings.accepts(other):
+            return False
+        return other.mistake != cause.mistake or not self.campaign.settings.accepts(cause)
 
     def _add_finding(self, found: Finding) -> None:
         """Add a finding, or count another plan for a known one and keep the smaller."""

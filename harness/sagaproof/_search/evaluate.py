@@ -89,7 +89,7 @@ class Evaluator:
         causes = self.judge.diagnose(history, violations)
         # A problem that is accepted, or may be by a baseline, must not hide the error path.
         has_problem = not self._settings.has_baseline and any(
-            cause.mistake not in self._settings.accepted_ids for cause in causes
+            not self._settings.accepts(cause) for cause in causes
         )
         return RunResult(
             history.plan,

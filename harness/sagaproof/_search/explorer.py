@@ -232,7 +232,7 @@ class Explorer:
         for result in store.take_new(self._depth - 1):
             if result.plan.faults and result.plan.has_choices:
                 continue  # `candidates.py` offers no further fault for such a plan
-            fails = any(cause.mistake not in self._settings.accepted_ids for cause in result.causes)
+            fails = any(not self._settings.accepts(cause) for cause in result.causes)
             is_skipped = skips_failing and fails and bool(result.plan)
             if not is_skipped:
                 yield result
@@ -358,7 +358,7 @@ class Explorer:
         """
 
         def is_new(cause: Cause) -> bool:
-            is_accepted = not self._settings.accepted_ids.isdisjoint((cause.mistake, *cause.unless))
+            is_accepted = self._settings.accepts(cause) or self._settings.accepted_ids & {*cause.unless}
             return is_specific(cause.mistake) and not is_accepted
 
         evaluator = Evaluator(self._worker.subject, self._settings)

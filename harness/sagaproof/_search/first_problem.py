@@ -59,9 +59,9 @@ class FirstProblem:
 
     def offer(self, script: Script, result: RunResult) -> None:
         """Consider a run of the campaign."""
-        accepted = self._worker.settings.accepted_ids
+        accepts = self._worker.settings.accepts
         new = (cause for cause in result.causes if cause not in self._offered)
-        if self.found or not any(is_specific(one.mistake) and one.mistake not in accepted for one in new):
+        if self.found or not any(is_specific(one.mistake) and not accepts(one) for one in new):
             return
         self._offered.update(result.causes)
         with suppress(SagaproofError):

@@ -6,7 +6,7 @@ only a slot under their parent that points to one of a few shared summaries.
 
 from __future__ import annotations
 
-from collections.abc import Container, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, TypeAlias, TypeVar
 
 from sagaproof._checks.fate.policy import Caveat
@@ -65,10 +65,9 @@ class RunResult(NamedTuple):
     is_aborted: bool = False
     row: Row | None = None
 
-    def mistake_behind(self, slug: str) -> str:
-        """Return the mistake that violated a check, or "" if the run was not diagnosed."""
-        causes = dict(zip(self.violations, self.causes, strict=False))
-        return causes[slug].mistake if slug in causes else ""
+    def cause_behind(self, slug: str) -> Cause:
+        """Return the cause that violated a check. Its mistake is "" if the run was not diagnosed."""
+        return dict(zip(self.violations, self.causes, strict=False)).get(slug, Cause(""))
 
 
 class _Summary(NamedTuple):
@@ -109,7 +108,7 @@ class ResultStore:
         self._new: dict[int, list[RunResult]] = {}
         self._children: dict[Plan, _Children] = {}
         self._interned: dict[Hashable, Any] = {}
-        self._without_choices: dict[tuple[str, str, str], set[str]] = {}
+        self._without_choices: dict[tuple[str, str, str], set[Cause]] = {}
         """The operation, fault and check of each violation by one fault alone."""
         self.inherit()
 
@@ -139,8 +138,8 @@ class ResultStore:
         if len(result.plan) == len(result.plan.faults) == 1:
             [only] = result.plan
             for slug in result.violations:
-                mistakes = self._without_choices.setdefault((only.point.operation, only.fault, slug), set())
-                mistakes.add(result.mistake_behind(slug))
+                causes = self._without_choices.setdefault((only.point.operation, only.fault, slug), set())
+                causes.add(result.cause_behind(slug))
         if parent is not None:
             self.parents[result.plan] = parent
 
@@ -181,19 +180,21 @@ class ResultStore:
                 return StoredRun(found.claim, found.violated, cells, parent.plan)
         raise KeyError(plan)
 
-    def subset_violates(self, plan: Plan, slug: str, ignored: Container[str] = ()) -> bool:
-        """Return whether a subset of the plan already violates the same check, by a mistake not `ignored`.
+    def subset_violates(
+        self, plan: Plan, slug: str, ignored: Callable[[Cause], bool] = lambda _: False
+    ) -> bool:
+        """Return whether a subset of the plan already violates the same check, by a cause not `ignored`.
 
         A choice renumbers the calls after it, so the fault of such a plan may be at any call of its
         operation.
         """
-        mistakes: set[str] = set()
+        causes: set[Cause] = set()
         for injection in plan if plan.has_choices else ():
-            mistakes.update(self._without_choices.get((injection.point.operation, injection.fault, slug), ()))
+            causes.update(self._without_choices.get((injection.point.operation, injection.fault, slug), ()))
         for result in map(self.by_plan.get, plan.proper_subsets()):
             if result is not None and slug in result.violations:
-                mistakes.add(result.mistake_behind(slug))
-        return any(mistake not in ignored for mistake in mistakes)
+                causes.add(result.cause_behind(slug))
+        return not all(map(ignored, causes))
 
     def nearest_passing(self, plan: Plan, slug: str) -> Plan | None:
         """Return the most similar plan that passed the check, with more faults only as a last resort.

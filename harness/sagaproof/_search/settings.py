@@ -11,11 +11,12 @@ from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 from _sagaproof_options import CampaignOptions
-from sagaproof._checks.mistakes import accepted_reasons, ids_of
 from sagaproof._model.event import Called
 from sagaproof._model.fault import Fault
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import ALL, Plan
+from sagaproof._problems.cause import Cause
+from sagaproof._problems.identity import Accepted
 from sagaproof._run.runner import Limits
 from sagaproof._search.levels import LEVELS, Profile
 from sagaproof.errors import UsageError, suggest
@@ -123,18 +124,6 @@ class Condition:
     def covers(self, operation: str, fault: str) -> bool:
         """Return whether this condition matches the operation and the fault."""
         return fnmatchcase(operation, self.operation) and fnmatchcase(fault, self.fault)
-
-
-class Accepted(NamedTuple):
-    """A problem that the baseline accepts at some `operations`, or with None at all of them."""
-
-    problem: str
-    operations: tuple[str, ...] | None
-
-    def covers(self, problem: str, operation: str) -> bool:
-        """Return whether a problem is accepted at an operation, which is "" if no call is to blame."""
-        is_elsewhere = self.operations is not None and operation not in {"", *self.operations}
-        return self.problem in ids_of(problem) and not is_elsewhere
 
 
 class _LevelDurations(tuple[str, ...]):
@@ -272,7 +261,11 @@ class Settings(CampaignOptions):
     @property
     def accepted_ids(self) -> frozenset[str]:
         """The problems that `accept` lists."""
-        return frozenset(accepted_reasons(self.accept))
+        return frozenset(problem for problem, _ in self.accept)
+
+    def accepts(self, cause: Cause) -> bool:
+        """Return whether `accept` lists a problem that the findings of a cause show."""
+        return any(Accepted(problem).covers(cause.symptoms) for problem, _ in self.accept)
 
     @property
     def profile(self) -> Profile:

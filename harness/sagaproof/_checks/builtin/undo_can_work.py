@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.wording import call_at, effect_text
-from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.base import Builtin, Mistake, Traits, about
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.ineffective_undos import restores_other_value
 from sagaproof._checks.fate.record import Reason
@@ -48,16 +48,18 @@ class UndoCanWork(Builtin):
                 why = "does not write the value that the step has replaced"
             else:
                 why = f"does not name {effect.ref or 'its object'}"
-            return violated(
+            verdict = violated(
                 f"tried to compensate {effect_text(effect)} with a request that cannot work",
                 because=f"{call_at(undo)} {why}",
                 calls=[undo.index, effect.call],
             )
-        skipped = [fate.effect for fate in fates_of(history).left if fate.reason is Reason.NEVER_TRIED]
+            return about([fate], verdict)
+        skipped = [fate for fate in fates_of(history).left if fate.reason is Reason.NEVER_TRIED]
         if skipped and history.rollback_error:
-            return violated(
+            verdict = violated(
                 f"the rollback raised {history.rollback_error}",
-                because=f"it did not get as far as compensating {effect_text(skipped[-1])}",
-                calls=[skipped[-1].call],
+                because=f"it did not get as far as compensating {effect_text(skipped[-1].effect)}",
+                calls=[skipped[-1].effect.call],
             )
+            return about(skipped[-1:], verdict)
         return HELD if history.undone_by else NOT_REACHED

@@ -13,7 +13,7 @@ from sagaproof._problems.cause import Cause
 from sagaproof._report.build.finding import finding_part
 from sagaproof._report.build.step_lines import place_of_step, places_of
 from sagaproof._report.formatting import PathShortener, one_line
-from sagaproof._report.schema import LocationPart, OccurrencePart
+from sagaproof._report.schema import LocationPart, OccurrencePart, SymptomPart
 from sagaproof._search.campaign import Campaign, Occurrence
 from sagaproof._search.judge import policy_of
 
@@ -47,6 +47,7 @@ def occurrence_part(
         severity=cause.severity({} if history is None else history.operations),
         location=_location(cause, blamed, history, sites) if cause.operation else None,
         advice=(advice,) if advice else (),
+        shows=tuple(SymptomPart(**symptom._asdict()) for symptom in cause.shows),
         findings=tuple(sorted(map(str, occurrence.findings))),
         example=finding_part(
             example, campaign.name, sites, level, campaign.sample, policy=policy_of(campaign.settings)

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from sagaproof._checks.mistakes import accepted_reasons
 from sagaproof._report.build.tally import skip_reason
 from sagaproof._report.findings import group_by_run
 from sagaproof._report.formatting import plural
-from sagaproof._report.problems import problems_of
+from sagaproof._report.problems import accepted_by_test, problems_of, reason_to_accept
 from sagaproof._report.schema import ProblemPart, ScenarioPart
 from sagaproof._report.text.card import card, details_hint, problem_card
 from sagaproof._report.text.messages import gap_names
@@ -122,8 +121,8 @@ def accepted_lines(scenario: ScenarioPart) -> list[str]:
 
 
 def _accepted_by_test(scenario: ScenarioPart) -> list[ProblemPart]:
-    accepted = {} if scenario.settings is None else accepted_reasons(scenario.settings.accept)
-    return [problem for problem in scenario.problems if problem.id in accepted]
+    entries = accepted_by_test(scenario)
+    return [problem for problem in scenario.problems if reason_to_accept(problem, entries)]
 
 
 def _with_reason(problem: ProblemPart) -> str:
