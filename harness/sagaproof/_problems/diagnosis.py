@@ -92,15 +92,19 @@ class _Diagnosis:
             return self._rows_left(fates) if fates else self._wrong_rows(call)
         if mistake is Mistake.SILENT_COMPENSATION_FAILURE and fates:
             return self._compensation_past_pivot() or self._look_up(FAILED_COMPENSATIONS, fates[0])
+        return self._cause_of_damage(slug, mistake, call, fates)
+
+    def _cause_of_damage(
+        self, slug: str, mistake: Mistake, call: Call | None, fates: Sequence[Fate]
+    ) -> Cause:
         cause = self._damage or self._declared_cause(mistake, call, fates)
         if cause.mistake == Mistake.MISSING_ESCALATION and (lost := self._showing(Mistake.LOST_ESCALATION)):
             return self._conduct(Mistake.LOST_ESCALATION, self._call_of(lost[0]))  # it did try to escalate
-        if (
-            cause.mistake == mistake
-            and call
-            and fates
-            and all(one.effect.call != call.index for one in fates)
-        ):
+        if self._proven("cause") and TRAITS[slug].shows != "cause" and self._inferred_damage:
+            # Another check explains this finding, which still shows what it would show without that check.
+            return cause.showing(self._inferred_damage)
+        is_about_others = call is not None and all(fate.effect.call != call.index for fate in fates)
+        if cause.mistake == mistake and fates and is_about_others:
             # The check names the occasion, such as the rejected pivot after which a step stays.
             return cause.showing(self._cause(mistake, call))
         return cause
@@ -225,10 +229,14 @@ class _Diagnosis:
 
     @cached
     def _damage(self) -> Cause | None:
-        """The mistake behind the damage in this run. Earlier detectors explain what later ones would see."""
+        """The mistake behind the damage in this run."""
+        return self._proven("cause") or self._inferred_damage
+
+    @cached
+    def _inferred_damage(self) -> Cause | None:
+        """The same, if no check proves it. Earlier detectors explain what later ones would see."""
         return (
-            self._proven("cause")
-            or self._applied_twice()
+            self._applied_twice()
             or self._compensation_past_pivot()
             or self._unchecked_response()
             or self._restored_no_op()
