@@ -9,6 +9,7 @@ from typing import Any, Final
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
 from sagaproof._inject.response_faults import ALTERED_RESPONSES
+from sagaproof._intercept.boundary import guarded
 from sagaproof._intercept.tagging import tagged
 from sagaproof._model.fault import Observed
 from sagaproof._wire.messages import Failure
@@ -80,6 +81,7 @@ class DirectSystem:
             "key" in system.operations()[name].params
         )  # the built-in lookup has a parameter of this name
 
+        @guarded
         def call(
             *,
             key: str | None = None,
@@ -104,6 +106,7 @@ class DirectSystem:
 
         return undo
 
+    @guarded
     def undo_by_key(self, operation: str, key: str, *, timeout_s: float | None = None) -> Any:
         """Undo the call that had this idempotency key, or fence the key if that call has not arrived."""
         delivery = Delivery(self._system.undo_operation(operation), {}, target_key=key)

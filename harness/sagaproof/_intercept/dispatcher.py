@@ -12,6 +12,7 @@ from typing import Final, NamedTuple, Self
 
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
+from sagaproof._intercept.boundary import guarded, stopping_at_own_errors
 from sagaproof._intercept.failures import Client
 from sagaproof._intercept.forwarding import forward, send_to_app
 from sagaproof._intercept.interceptors import RUN_STATE, Result, intercepting
@@ -136,7 +137,7 @@ class Dispatcher:
         self._undeclared, self._ports, self._turns = {}, {}, {}
         RUN_STATE.clear()
         try:
-            with ExitStack() as stack:
+            with stopping_at_own_errors(self._gate()), ExitStack() as stack:
                 for system in self.observed:
                     system.gate = self._gate()
                     system.address()  # an error in it must not reach code that might catch it
@@ -363,6 +364,14 @@ class Dispatcher:
             gate.world.error = gate.world.error or error
             gate.count_unrouted()
             raise
+        except Exception as error:
+            self._blame_dialect(found, error)
+            raise
+
+    def _blame_dialect(self, found: Found, error: Exception) -> None:
+        """Raise the harness error for a dialect's exception. An observed service passes on a mock's."""
+        if not isinstance(found.system, ObservedSystem):
+            raise self._gate().world.keep_error(found.dialect, f"the dialect of {found.system.name}", error)
 
     def _undeclared_write(self, request: Request, found: Found | None) -> Request:
         """Note the write and let it through, so that one error lists all that are missing."""
@@ -382,6 +391,7 @@ class Dispatcher:
 
     # Calls ----------------------------------------------------------------------------------------------
 
+    @guarded
     def handle(self, request: Request) -> Result:
         """Handle the request of a synchronous client."""
         call = self._decode(request)
@@ -392,6 +402,7 @@ class Dispatcher:
         except BackendFailed as error:
             return Result(error.failure)
 
+    @guarded
     async def handle_async(self, request: Request) -> Result:
         """Handle the request of an asynchronous client."""
         call = self._decode(request)
@@ -417,7 +428,11 @@ class Dispatcher:
             _note(self.would_hang, caller_site())
         if reply.learnt in REDIRECTS:
             return Result(see_other(call.target, reply), reply.call)
-        return Result(outcome_of(reply, call.found.dialect), reply.call)
+        try:
+            return Result(outcome_of(reply, call.found.dialect), reply.call)
+        except Exception as error:
+            self._blame_dialect(call.found, error)
+            raise
 
     def _reply(self, system: System, delivery: Delivery, timeout_s: float | None) -> Reply:
         gate = self._gate()

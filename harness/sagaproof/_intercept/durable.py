@@ -11,6 +11,7 @@ from typing import Any, Final
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.storage_faults import NO_HOOKS, Store
 from sagaproof._intercept.async_callables import is_async
+from sagaproof._intercept.boundary import guarded
 from sagaproof._model.operation import Operation
 
 _MESSAGE_ID: Final = re.compile(r"\b(lc_)?run--[0-9a-f-]{36}")
@@ -24,6 +25,7 @@ def durable(
     if is_async(write):
 
         @functools.wraps(write)
+        @guarded
         async def async_wrapper(*args: Any, **kwargs: Any) -> Any:
             gate = get_gate()
             await gate.step_async()
@@ -39,6 +41,7 @@ def durable(
         return async_wrapper
 
     @functools.wraps(write)
+    @guarded
     def wrapper(*args: Any, **kwargs: Any) -> Any:
         gate = get_gate()
         begun = gate.begin_write(operation, _record(args, kwargs), store)

@@ -5,13 +5,15 @@ from __future__ import annotations
 import copy
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
+from functools import cache
 from importlib import import_module
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
+from sagaproof._intercept.boundary import guarded
 from sagaproof._intercept.forwarding import is_exempt
 from sagaproof._sandbox.finalizers import watching_finalizers
-from sagaproof._sandbox.patching import ImportWatcher, Patches
+from sagaproof._sandbox.patching import Around, ImportWatcher, Patches
 from sagaproof._wire.messages import SMTP, Outcome, Request, Target
 from sagaproof.errors import UsageError
 
@@ -37,7 +39,16 @@ _INTERCEPTORS: Final = {
 }
 """For each library, the module of `clients` whose `install(library, stack)` intercepts it."""
 
-PATCHES: Final = Patches()
+_guarded: Final = cache(guarded)
+"""`Patches` recognizes its own wrapper by the function, so each gets only one guard."""
+
+
+class _GuardedPatches(Patches):
+    def wrap(self, owner: Any, name: str, around: Around) -> None:
+        super().wrap(owner, name, _guarded(around))
+
+
+PATCHES: Final = _GuardedPatches()
 
 RUN_STATE: Final[dict[str, Any]] = {}
 """The state that interceptors keep during one run, by the name of their module."""

@@ -12,6 +12,7 @@ from typing import Any, Final, Protocol
 from unittest import mock
 
 from sagaproof._inject.reply import Reply
+from sagaproof._intercept.boundary import guarded
 from sagaproof._intercept.failures import Client
 from sagaproof._intercept.forwarding import is_exempt
 from sagaproof._intercept.function_calls import FunctionCall, calling_frame, is_awaitable
@@ -89,6 +90,7 @@ class _Service:
         if is_mock(member):
             return  # `handler_of` gets its calls
 
+        @guarded
         def handle(instance: object, method: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
             __tracebackhide__ = True
             if is_exempt():
@@ -156,6 +158,7 @@ class _Service:
 
         return self._result(self._dispatcher.call(self._system, request._replace(send=send)), request, call)
 
+    @guarded
     async def _call_async(self, request: Request, call: FunctionCall) -> Any:
         return self._result(await self._dispatcher.call_async(self._system, request), request, call)
 

@@ -12,6 +12,7 @@ from typing import Any, Literal, NamedTuple
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Admission
 from sagaproof._intercept.async_callables import is_async, require_not_awaitable
+from sagaproof._intercept.boundary import guarded
 from sagaproof._intercept.direct import ErrorFor, result_or_raise
 from sagaproof._model.fault import CALLABLE, NEVER_FAILS, RAISES, Application, Observed
 from sagaproof._model.operation import EffectClass, Operation
@@ -234,6 +235,7 @@ class _Wrapper:
         return Delivery(self._spec.name, {name: steady(value) for name, value in given.items()})
 
     def around_sync(self) -> Callable[..., Any]:
+        @guarded
         def wrapper(*args: Any, **kwargs: Any) -> Any:
             gate = self._gate()
             admission = gate.admit(self._tools, self._delivery(args, kwargs))
@@ -244,6 +246,7 @@ class _Wrapper:
         return wrapper
 
     def around_async(self, fn: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
+        @guarded
         async def wrapper(*args: Any, **kwargs: Any) -> Any:
             gate = self._gate()
             await gate.step_async()

@@ -128,9 +128,10 @@ class RestDialect:
     def encode(self, reply: Reply) -> Response:
         """Translate a result or an error into a response."""
         status, body = reply.status or 200, reply.body
-        if not reply.ok:
+        # A truncated success is not `ok` either, but has the body of a success.
+        if not reply.ok and isinstance(error := body.get("error"), Mapping):
             # Clients look for the message in one of these two places.
-            return json_response(status, {**body, "message": body["error"]["message"]})
+            return json_response(status, {**body, "message": error.get("message")})
         decoded: Decoded = reply.wire
         route, endpoint = decoded.order.route, self._endpoint(decoded.request)
         found = body["data"] if route.kind is Kind.LIST else body

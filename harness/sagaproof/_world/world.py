@@ -18,6 +18,7 @@ from sagaproof._model.restores import is_partial_restore, writes_back
 from sagaproof._world.active_effects import ActiveEffects
 from sagaproof._world.clock import Clock, Ids
 from sagaproof._world.delivery import Delivery, Emission, Handled
+from sagaproof._world.own_errors import internal_error, is_from_own_code, is_own
 from sagaproof._world.references import amount_of, reference_of, unread_declaration
 from sagaproof._world.system import System, dialect_of
 from sagaproof._world.table import Table
@@ -215,14 +216,23 @@ class World:
         except Exception as error:
             if system._wraps_user_code:  # noqa: SLF001  # not for subclasses of users
                 raise
-            mistake = _error_of_fake(system, delivery, error)
-            self.error = self.error or mistake
-            raise mistake from error
+            raise self.keep_error(system, f"the fake of {system.name}.{delivery.operation}", error) from error
         if handled.events:
             self.outbox.extend((system, emission) for emission in handled.events)
         if not handled.changes and not handled.ok:
             self.log.append(Rejected(self.clock.elapsed, call, handled.status, handled.code, late))
         return handled
+
+    def keep_error(self, part: object, name: str, error: Exception) -> SagaproofError:
+        """Store and return the harness error for an exception of a fake or a dialect, blaming its author."""
+        if isinstance(error, SagaproofError):
+            kept = error
+        elif is_own(type(part).__module__) and is_from_own_code(error):
+            kept = internal_error(error)
+        else:
+            kept = _error_of_fake(name, error)
+        self.error = self.error or kept
+        return kept
 
     def deliver_part(
         self,
@@ -326,11 +336,11 @@ def _by_name(systems: Iterable[System]) -> dict[str, System]:
     return named
 
 
-def _error_of_fake(system: System, delivery: Delivery, error: Exception) -> UsageError:
+def _error_of_fake(name: str, error: Exception) -> UsageError:
     innermost = traceback.extract_tb(error.__traceback__)[::-1]
     frame = next((one for one in innermost if not one.filename.startswith(_LIBRARIES)), innermost[0])
     return UsageError(
-        f"the fake of {system.name}.{delivery.operation} raised {type(error).__name__}: {error}",
+        f"{name} raised {type(error).__name__}: {error}",
         where=f"{frame.filename}:{frame.lineno}",
         advice="Fix the fake. To refuse a call, raise sagaproof.Refusal.",
     )

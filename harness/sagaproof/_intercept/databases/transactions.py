@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Any, Final, Protocol, TypeVar
 
 from sagaproof._inject.gate import Gate
+from sagaproof._intercept.boundary import guarded
 from sagaproof._intercept.databases.backend import Backend, RowChange, Statement, in_caller
 from sagaproof._intercept.databases.outer_transaction import OuterTransaction
 from sagaproof._intercept.databases.system import Database
@@ -111,6 +112,7 @@ class Watched(ABC):
         if self.outer is not None and self.in_transaction:
             self.commit(apply, discard or self.roll_back, is_step=False)
 
+    @guarded
     def before(self, parsed: Statement, *, takes_lock: bool = False) -> bool:
         """Let another saga run before a statement that others can notice. Return whether it is one."""
         gate = self.gate
@@ -134,6 +136,7 @@ class Watched(ABC):
             in_caller(gate.step)
         return True
 
+    @guarded
     def wrote(self, parsed: Statement) -> None:
         """Note a statement that has succeeded."""
         self.database.statements += 1
@@ -144,6 +147,7 @@ class Watched(ABC):
             database.write_statements += any(database.role_of(table) == "business" for table in tables)
             self.saga = self.gate.scheduler.saga()
 
+    @guarded
     def commit(self, apply: Callable[[], T], discard: Callable[[], object], *, is_step: bool = True) -> T:
         """Commit with `apply`, or roll back with `discard` and raise, as the plan says."""
         gate = self.gate

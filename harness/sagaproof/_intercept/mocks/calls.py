@@ -9,6 +9,7 @@ from functools import partial
 from types import FunctionType
 from typing import Any, Final, Protocol
 
+from sagaproof._intercept.boundary import guarded
 from sagaproof._intercept.forwarding import is_exempt
 from sagaproof._intercept.function_calls import FunctionCall, calling_frame
 from sagaproof._intercept.interceptors import PATCHES, Handler, handler_for, is_active
@@ -83,6 +84,7 @@ def _call_mock(original: Callable[..., Any], mock: Any, /, *args: Any, **kwargs:
     return _offer(origin, call, mock)
 
 
+@guarded
 def _call_function(function: FunctionType, original: FunctionType, /, *args: Any, **kwargs: Any) -> Any:
     __tracebackhide__ = True
     caller = calling_frame() if is_active() and not is_exempt() else None
@@ -120,6 +122,7 @@ def _offer(origin: Origin, call: FunctionCall, mock: object = None) -> Any:
     return call.result(outcome, target, number, partial(handler.failing, target))
 
 
+@guarded
 async def _handle_async(handler: Handler, request: Request, call: FunctionCall) -> Any:
     outcome, number = await handler.handle_async(request)
     result = partial(call.result, outcome, request.target, number, partial(handler.failing, request.target))
