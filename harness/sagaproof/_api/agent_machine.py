@@ -241,7 +241,7 @@ class AgentMachine(AgentRules):
         with cls._new_session() as session:
             result = MachineResult(session.trials.subject.name, cls, session, {})
             RESULTS.append(result)
-            session.on_problem = announce
+            session.on_problem = partial(announce, operations=session.trials.runner.world.state.operations)
             try:
                 cls._search_into(result, at_leisure(how or usual()), brief=brief)
             except Exception as error:
@@ -348,6 +348,7 @@ def _reported(failure: Exception, result: MachineResult, *, brief: bool = False)
         )
         return failure
     result.programs[kind] = regression_test(result.machine, trials, trial, kind)
+    result.kept[kind] = regression_test(result.machine, trials, trial, kind, is_kept=True)
     return kind.error(failure_report(trials, trial, kind, result.programs[kind], brief=brief))
 
 

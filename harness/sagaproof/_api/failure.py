@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from sagaproof._model.redacted_names import respelled
 from sagaproof._printable import printable
 from sagaproof._report.check_docs import explain_command
 from sagaproof._report.schema import ScenarioPart
@@ -20,6 +21,8 @@ def first_line(part: ScenarioPart, *, replayed: str | None = None, verbose: bool
         return f"incomplete: {part.incomplete[0]}"
     if replayed is None:
         return headline(part, verbose=verbose)
+    if part.replayed is not None:  # the user may have given the real name of an operation
+        replayed = respelled(replayed, " ".join(fault.point for fault in part.replayed.faults))
     return f"{count_text(part, verbose=verbose)} in the replay of {replayed or 'no fault'}{gaps_text(part)}"
 
 

@@ -21,6 +21,7 @@ from sagaproof._checks.catalogue import TRAITS
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import Operation
+from sagaproof._model.redacted_names import is_named_by
 from sagaproof._search.subject import Pattern
 from sagaproof.errors import UsageError, suggest
 
@@ -126,7 +127,7 @@ def check_patterns(patterns: Iterable[Pattern], operations: Mapping[str, Operati
     warnings = []
     taken: dict[str, set[str]] = {setting: set() for setting in _FIRST_MATCH_APPLIES}
     for setting, glob, where, must_match in patterns:
-        matched = {name for name in operations if fnmatchcase(name, glob)}
+        matched = {name for name in operations if is_named_by(name, glob)}
         if not matched and glob != "*":
             text = f"{setting}= names {glob!r}, which is not an operation of this test"
             advice = suggest(glob, operations)

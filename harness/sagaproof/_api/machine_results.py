@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any, Final
 
 from sagaproof._machine.codegen import as_test, test_name
+from sagaproof._machine.hidden_arguments import Variables, with_arguments
 from sagaproof._machine.run_script import Kind, Trial, Trials
 from sagaproof._machine.session import Session, Violation
 from sagaproof._machine.untested_tools import why_no_effect
 from sagaproof._machine.vacuous import VacuousMachine
 from sagaproof._model.history import History
 from sagaproof._model.notice import incomplete, skipped_checks
-from sagaproof._model.script import Answer, OtherWrite, Script, ToolCall
+from sagaproof._model.redacted_names import shown_names, with_shown_names
+from sagaproof._model.script import Script
 from sagaproof._printable import printable
 from sagaproof._report.build.scenario import build_scenario
 from sagaproof._report.formatting import plural, to_json_value
@@ -44,6 +47,8 @@ class MachineResult:
     programs: dict[Kind, str]
     error: Exception | None = None
     """The exception that ended the search. It is reported even if the test catches it."""
+    kept: dict[Kind, str] = field(default_factory=dict)
+    """The `programs` with the credentials that they need and that no environment variable has."""
 
     def require_not_vacuous(self) -> None:
         """Raise `VacuousMachine` if no call took effect or no fault was injected."""
@@ -119,7 +124,7 @@ class MachineResult:
         """Return the statistics and findings as JSON data."""
         tables = self.session.tables
         sometimes = self.session.trials.sometimes
-        return {
+        data = {
             "name": self.name,
             "level": self.session.trials.settings.level,
             "examples": tables.examples,
@@ -147,6 +152,14 @@ class MachineResult:
                 if kind in self.programs  # missing if the run was interrupted
             ],
         }
+        return dict(json.loads(_renamed(json.dumps(data), self.session.trials)))
+
+    def tests_to_keep(self) -> list[dict[str, str]]:
+        """Return the plan and the test of each problem, for a file of the user's rather than a report."""
+        found = self.session.found
+        return [
+            {"plan": str(found[kind].plan), "program": self.kept[kind]} for kind in found if kind in self.kept
+        ]
 
 
 RESULTS: Final[list[MachineResult]] = []
@@ -164,7 +177,7 @@ def failure_report(trials: Trials, trial: Trial, kind: Kind, program: str, *, br
     campaign.sample.tests = dict.fromkeys(campaign.sample.shrunk, _named(program))
     problems = build_scenario(Outcome(campaign)).problems
     problem = next((one for one in problems if one.id == kind.problem), problems[0])
-    headline = f"{problem.id} under {trial.plan or 'no fault'}"
+    headline = _renamed(f"{problem.id} under {trial.plan or 'no fault'}", trials)
     card = problem_card(problem, verbose=not brief)
     if brief:
         card.append(_HOW_TO_KEEP)
@@ -172,33 +185,32 @@ def failure_report(trials: Trials, trial: Trial, kind: Kind, program: str, *, br
     return printable("\n".join([headline, "", *card, ""]))
 
 
-def regression_test(machine: type, trials: Trials, trial: Trial, kind: Kind) -> str:
+def regression_test(machine: type, trials: Trials, trial: Trial, kind: Kind, *, is_kept: bool = False) -> str:
     """Return the source of a test that reproduces a problem at the level at which it was found.
 
-    Credentials are redacted unless the test needs them to fail.
+    Credentials are redacted. If the test needs them to fail, it reads them from the environment. Only a test
+    that `is_kept` in the user's own file has the values that are in no variable.
     """
-    script = trial.script
-    redacted = _redact_script(script, Redactor(trials.settings.redact, [trial.history]))
-    if redacted != script and _reproduces(trials, redacted, trial, kind):
-        script = redacted
-    return as_test(machine, script, trial.plan, test_name(kind.problem), trials.settings.level)
+    redactor = Redactor(trials.settings.redact, [trial.history])
+    script = _redact_script(trial.script, redactor)
+    if script != trial.script and not _reproduces(trials, script, trial, kind):
+        variables = Variables(keeps_literals=is_kept)
+        script = with_arguments(trial.script, lambda args: variables.replaced(args, redactor.data(args)))
+    source = as_test(machine, script, trial.plan, test_name(kind.problem), trials.settings.level)
+    return _renamed(source, trials)
+
+
+def _renamed(text: str, trials: Trials) -> str:
+    return with_shown_names(text, shown_names(trials.runner.world.state.operations))
 
 
 def _redact_script(script: Script, redactor: Redactor) -> Script:
-    names = ("calls", "after_restart", "afterwards")
-    return replace(script, **{name: _redact_turn(getattr(script, name), redactor) for name in names})
-
-
-def _redact_turn(turn: Any, redactor: Redactor) -> Any:
-    if isinstance(turn, ToolCall):
-        turn = turn._replace(if_failed=_redact_turn(turn.if_failed, redactor))
-    if isinstance(turn, ToolCall | OtherWrite):
-        given = {name: value for name, value in turn.args.items() if not isinstance(value, Answer)}
-        hidden = {
-            name: to_json_value(new) for name, new in redactor.data(given).items() if new is not given[name]
+    def hidden(args: dict[str, Any]) -> dict[str, Any]:
+        return {
+            name: to_json_value(new) for name, new in redactor.data(args).items() if new is not args[name]
         }
-        return turn._replace(args={**turn.args, **hidden})
-    return tuple(_redact_turn(one, redactor) for one in turn) if type(turn) is tuple else turn
+
+    return with_arguments(script, hidden)
 
 
 def _reproduces(trials: Trials, script: Script, trial: Trial, kind: Kind) -> bool:

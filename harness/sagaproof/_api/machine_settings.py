@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import Final, NamedTuple
@@ -10,6 +10,8 @@ from typing import Final, NamedTuple
 from sagaproof._api.explored_test import Exploration
 from sagaproof._api.options import Options, ProjectOptions, merge_settings, validate
 from sagaproof._checks.mistakes import title_of
+from sagaproof._model.operation import Operation
+from sagaproof._model.redacted_names import shown_names, with_shown_names
 from sagaproof._problems.cause import Cause
 from sagaproof._problems.identity import Accepted
 from sagaproof._search.settings import Settings
@@ -41,11 +43,14 @@ def invoked(invocation: Invocation) -> Iterator[None]:
         _ACTIVE.pop()
 
 
-def announce(cause: Cause) -> None:
+def announce(cause: Cause, operations: Mapping[str, Operation]) -> None:
     """Tell the user of a problem that a machine has just found."""
     show = _ACTIVE[-1].show
     if show is not None:
-        show(f"found so far: {title_of(cause.mistake, cause.step, cause.operation)}; still searching")
+        title = with_shown_names(
+            title_of(cause.mistake, cause.step, cause.operation), shown_names(operations)
+        )
+        show(f"found so far: {title}; still searching")
 
 
 def machine_settings(project: ProjectOptions, exploration: Exploration) -> Settings:

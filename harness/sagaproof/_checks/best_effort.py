@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
-from fnmatch import fnmatchcase
 from weakref import WeakKeyDictionary
 
 from sagaproof._checks.base import Builtin
@@ -15,6 +14,7 @@ from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Event
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
+from sagaproof._model.redacted_names import is_named_by
 
 
 class BestEffort:
@@ -26,7 +26,7 @@ class BestEffort:
 
     def matches(self, operation: str) -> bool:
         """Return whether an operation is best-effort."""
-        return any(fnmatchcase(operation, pattern) for pattern in self._patterns)
+        return any(is_named_by(operation, pattern) for pattern in self._patterns)
 
     def view(self, history: History) -> History:
         """Return the history in which best-effort steps leave nothing behind."""

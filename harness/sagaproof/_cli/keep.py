@@ -18,6 +18,7 @@ from sagaproof._cli.run import IN_PROCESS_ARGUMENTS, is_test, replay_scenario, r
 from sagaproof._input import REPORT_BYTES_MAX, parse_json, read_text
 from sagaproof._machine.codegen import as_replay, test_name
 from sagaproof._model.plan import Plan
+from sagaproof._model.redacted_names import respelled
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._plugin.regression_file import append_tests
 from sagaproof._report.build.scenario import build_scenario
@@ -110,7 +111,7 @@ def _from_results(file: Path, plan: str | None) -> list[str]:
 def _select_tests(machines: Sequence[Any], plan: str | None, where: str) -> list[str]:
     plan = None if plan is None else str(Plan.parse(plan))
     found = [one for machine in machines for one in machine["findings"]]
-    chosen = [one["program"] for one in found if plan in {None, one["plan"]}]
+    chosen = [one["program"] for one in found if plan is None or respelled(plan, one["plan"]) == one["plan"]]
     if not chosen:
         plans = sorted({one["plan"] or "''" for one in found})
         known = f"There are findings under {', '.join(plans)}." if plans else "Run it with pytest first."
@@ -131,7 +132,7 @@ class _Collector:
         self.items = list(session.items)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        self.machines += [one["result"] for one in getattr(report, "sagaproof_machines", ())]
+        self.machines += [{"findings": one["kept"]} for one in getattr(report, "sagaproof_machines", ())]
 
 
 def _from_machines(target: str, plan: str | None) -> list[str]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from fnmatch import fnmatchcase
 from itertools import dropwhile, takewhile
 
 from sagaproof._checks.fate.record import State
@@ -41,6 +40,7 @@ from sagaproof._model.fault import Application, Fault
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.field_paths import read_path
 from sagaproof._model.plan import Plan
+from sagaproof._model.redacted_names import is_named_by
 from sagaproof._search.settings import Settings
 from sagaproof._wire.declarations import ObservedService, Write
 from sagaproof._wire.endpoints import endpoints_of
@@ -192,7 +192,7 @@ class TrialBuilder:
             is_guess=is_mere_guess(request),
             is_deferred=request.is_deferred,
             why_nothing_new=why_nothing_new(request) if kind is Kind.CREATION else "",
-            is_optional=any(fnmatchcase(name, glob) for glob in self._settings.best_effort),
+            is_optional=any(is_named_by(name, glob) for glob in self._settings.best_effort),
             key=self._key(request),
             keeps_state=consequences.keeps_state(request),
         )
@@ -357,7 +357,7 @@ class TrialBuilder:
     def why_harmless(self, call: Call) -> str:
         """Return why a second copy of a write may do no harm, by its declaration or else by a guess."""
         declared, name = self._declared(call), call.point.operation
-        guarantees = (kind for glob, kind in self._settings.delivery if fnmatchcase(name, glob))
+        guarantees = (kind for glob, kind in self._settings.delivery if is_named_by(name, glob))
         if next(guarantees, "") == "at-least-once":
             return "delivery= accepts that"
         if declared is not None and declared.upsert:

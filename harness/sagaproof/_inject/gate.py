@@ -428,17 +428,23 @@ class Gate:
             self.actor.calls.forget_unlogged(self.world.log)
             raise
 
-    def _log_attempt(self, system: System, delivery: Delivery, timeout_s: float | None) -> Admission:
-        if self._deliveries:
-            self._deliveries.deliver_delayed(Lands.NEXT_CALL)
-        world, restarts = self.world, self.actor.process.restarts
-        clock = world.clock
-        operation = world.operations.get(f"{system.name}.{delivery.operation}")
+    def _operation_of(self, system: System, delivery: Delivery) -> Operation:
+        operation = self.world.operations.get(f"{system.name}.{delivery.operation}")
         if operation is None:
             raise UsageError(
                 f"{system.name} has no operation {delivery.operation!r}",
                 advice=suggest(delivery.operation, system.operations()),
             )
+        if operation.shown_name:  # a REST fake declares it only now, after the plan was parsed
+            self.plan = self._injector.respell(operation)
+        return operation
+
+    def _log_attempt(self, system: System, delivery: Delivery, timeout_s: float | None) -> Admission:
+        if self._deliveries:
+            self._deliveries.deliver_delayed(Lands.NEXT_CALL)
+        world, restarts = self.world, self.actor.process.restarts
+        clock = world.clock
+        operation = self._operation_of(system, delivery)
         saga = self.scheduler.saga()
         logical = self.actor.calls.identify(operation, delivery, world, restarts, saga)
         point = Point(operation.full, logical.n, logical.attempts, restarts)

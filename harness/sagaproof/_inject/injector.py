@@ -13,6 +13,7 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import COMMIT, RELAYS, Operation
 from sagaproof._model.plan import ALL, Injection, Plan
 from sagaproof._model.point import Phase, Point
+from sagaproof._model.redacted_names import respelled
 from sagaproof.errors import UsageError
 
 _EVENT = "event"
@@ -105,6 +106,15 @@ class Injector:
         """Plan another fault, at a point that has not been passed yet."""
         self.hits[injection] = 0
         self._armed[injection.point] = injection
+
+    def respell(self, operation: Operation) -> Plan:
+        """Give an operation its real name if the plan has the one from a report, and return the plan."""
+        for old in list(self.hits):
+            point = old.point._replace(operation=respelled(old.point.operation, operation.name))
+            if point != old.point:
+                del self.hits[old], self._armed[old.point]
+                self.add(old._replace(point=point))
+        return Plan.of(*self.hits)
 
     def fault_at(self, point: Point, operation: Operation, logical: LogicalCall, now: float) -> Fault | None:
         """Return the fault of an attempt: an outage, one planned here, or one that covers retries."""

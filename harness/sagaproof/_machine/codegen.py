@@ -9,6 +9,7 @@ from enum import Enum
 from textwrap import indent
 from typing import Any
 
+from sagaproof._machine.hidden_arguments import FromEnvironment
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import (
     AfterRestart,
@@ -42,6 +43,8 @@ def imports_for(values: Iterable[Any]) -> list[str]:
 
 
 def _lines(value: Any) -> Iterator[str]:
+    if isinstance(value, FromEnvironment):
+        yield from value.imports
     kind = type(value)
     if kind.__module__ != "builtins" and "<locals>" not in kind.__qualname__:
         outer, text = kind.__qualname__.partition(".")[0], value_text(value)

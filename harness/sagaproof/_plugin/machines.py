@@ -27,12 +27,14 @@ from sagaproof.saga.redaction import redact_text
 class MachineSummary(TypedDict):
     """The result of a machine as attached to a test report. It is plain JSON for pytest-xdist.
 
-    `name` is that of its scenario in the report, and `result` is its entry in machines.json.
+    `name` is that of its scenario in the report, and `result` is its entry in machines.json. `kept` has
+    the plan and the test of each problem, which may contain a credential and so is in no report.
     """
 
     name: str
     result: dict[str, Any]
     campaign: CampaignSummary
+    kept: list[dict[str, str]]
 
 
 def machine_lines(machines: Sequence[MachineSummary], *, verbose: bool) -> list[str]:
@@ -88,7 +90,7 @@ def _table(title: str, columns: Sequence[str], rows: Mapping[str, Mapping[str, o
 
 def keep_findings(file: Path, machines: Sequence[MachineSummary]) -> int:
     """Append a test for each problem that the file lacks, and return their number."""
-    programs = [finding["program"] for one in machines for finding in one["result"]["findings"]]
+    programs = [finding["program"] for one in machines for finding in one["kept"]]
     return len(append_tests(file, programs))
 
 

@@ -413,7 +413,12 @@ class PytestSession:
             whole = self.report_of(campaign)
             part = whole.scenarios[0]
             summaries.append(
-                {"name": part.name, "result": result.as_json(), "campaign": self._summary_of(whole)}
+                {
+                    "name": part.name,
+                    "result": result.as_json(),
+                    "campaign": self._summary_of(whole),
+                    "kept": result.tests_to_keep(),
+                }
             )
             try:
                 for listener in self.listeners:

@@ -16,6 +16,7 @@ from sagaproof._model.field_paths import read_path
 from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
 from sagaproof._model.notice import Notice
+from sagaproof._model.redacted_names import shown_names, with_shown_names
 from sagaproof._report.cutting import cut, cut_text
 from sagaproof._report.formatting import to_json_value
 from sagaproof._search.campaign import Campaign
@@ -85,10 +86,8 @@ class Redactor:
         refs: set[str | None] = set()
         data: dict[int, Any] = {}  # by identity, because the events of a call share its arguments
         for history in histories:
-            for full, operation in history.operations.items():
-                public.add(operation.shown_name or full)
-                if operation.shown_name:
-                    self._shown_names[operation.name] = operation.shown_name
+            public.update(operation.shown_name or full for full, operation in history.operations.items())
+            self._shown_names |= shown_names(history.operations)
             for event in (*history.events, *history.logs):
                 data.update((id(value), value) for value in _data_of(event))
             for called in history.of(Called):
@@ -150,10 +149,7 @@ class Redactor:
         return self._texts[text]
 
     def _renamed(self, text: str) -> str:
-        # The longest go first, because the name of an undo may contain that of its write.
-        for name in sorted(self._shown_names, key=len, reverse=True):
-            text = text.replace(name, self._shown_names[name])
-        return text
+        return with_shown_names(text, self._shown_names)
 
     def data(self, value: Any, depth: int = _DEPTH_MAX) -> Any:
         """Redact arguments or rows. What has no credential in it is returned unchanged."""

@@ -6,7 +6,9 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from sagaproof._model.operation import ANY_FIELD, MAY_READ, EffectClass, Operation, Vendor
-from sagaproof._rest.routes import Kind, Route, collection_of
+from sagaproof._model.redacted_names import redacted_name
+from sagaproof._rest.routes import Kind, Route, collection_in, collection_of
+from sagaproof._wire.url_credentials import path_tokens
 from sagaproof._wire.vendor import HTTP_FAULTS
 from sagaproof._wire.vendor_operations import PROCESS_FAULTS
 from sagaproof._words import (
@@ -17,6 +19,7 @@ from sagaproof._words import (
     is_repeatable,
     is_undo,
     verb_of,
+    words_of,
 )
 
 OBJECTS: Final = "objects"
@@ -39,15 +42,21 @@ def is_recorded(route: Route, fields: Mapping[str, Any]) -> bool:
 
 def operations_for(system: str, route: Route, fields: Mapping[str, Any]) -> list[Operation]:
     """Return the operation of a request, and then any other that it implies."""
+    # A name has the words of a token in lower case, and the last one may be in the singular.
+    tokens = [
+        form for one in path_tokens(route.text) for form in ("_".join(words_of(one)), collection_of(one))
+    ]
 
     def operation(name: str, cls: EffectClass, text: str = route.text, **more: Any) -> Operation:
         vendor = Vendor(system, _FAULTS, 422, "", text, is_assumed=True)
+        if (shown_name := redacted_name(name, tokens)) != name:
+            more["shown_name"] = shown_name
         # Whether the real service takes a key is not known, so no advice or check may rely on one.
         return Operation(system, name, cls, keyed=False, vendor=vendor, **more)
 
     if route.kind in {Kind.LIST, Kind.GET}:
         return [operation(READ, EffectClass.READ, "")]
-    noun = route.collection
+    noun = _noun_of(route)
     create = f"create_{noun}"
 
     def undo(name: str, text: str = route.text) -> Operation:
@@ -76,3 +85,11 @@ def operations_for(system: str, route: Route, fields: Mapping[str, Any]) -> list
         cls = EffectClass.IRREVERSIBLE if is_message(route.verb) else EffectClass.COMPENSABLE
         return [operation(name, cls, ref="id", traits=traits)]
     return [operation(name, EffectClass.REVERSIBLE, ref="id", restores=(OBJECTS, ANY_FIELD), traits=traits)]
+
+
+def _noun_of(route: Route) -> str:
+    """Return the collection in the names of operations. As in stored plans, it keeps a token."""
+    for segment in route.text.split("/")[1:]:
+        if collection_of(segment) != collection_in(route.text, segment) == route.collection:
+            return collection_of(segment)
+    return route.collection

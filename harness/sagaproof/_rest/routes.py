@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 from urllib.parse import unquote
 
 from sagaproof._wire.suggestions import looks_like_id
+from sagaproof._wire.url_credentials import path_tokens
 from sagaproof._words import (
     is_message,
     is_plural,
@@ -64,7 +65,15 @@ class Route(NamedTuple):
     @property
     def collection(self) -> str:
         """The name of its collection, the same for `/LineItems` and `/line_item`."""
-        return collection_of(self.segment)
+        return collection_in(self.text, self.segment)
+
+
+@lru_cache(maxsize=1024)
+def collection_in(text: str, segment: str) -> str:
+    """Return the name of a collection in the text of a route. Rows show it, so it has no credential."""
+    for token in path_tokens(text):
+        segment = segment.replace(token, "")
+    return collection_of(segment)
 
 
 @lru_cache(maxsize=1024)
@@ -124,7 +133,7 @@ def _route(kind: Kind, segments: Sequence[str], flags: Sequence[bool], text: str
     objects, segment = [], "objects"
     for part, is_id in zip(segments, flags, strict=True):
         if is_id:
-            objects.append((collection_of(segment), part))
+            objects.append((collection_in(text, segment), part))
         else:
             segment = part
     own_id = objects.pop()[1] if flags[-1] else ""

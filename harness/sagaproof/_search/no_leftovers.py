@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from fnmatch import fnmatchcase
 from typing import Any
 
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
+from sagaproof._model.redacted_names import is_named_by
 from sagaproof._search.consequences import Consequences
 from sagaproof.errors import UsageError
 
@@ -39,7 +39,7 @@ class NoLeftovers:
         if globs is None:
             return NOT_REACHED
         consequences = Consequences(history, history.twin or history)
-        left = [one for one in consequences.stays if any(fnmatchcase(one.full, glob) for glob in globs)]
+        left = [one for one in consequences.stays if any(is_named_by(one.full, glob) for glob in globs)]
         if not left or consequences.state == "completed":
             return HELD
         return violated(

@@ -15,6 +15,7 @@ from sagaproof._model.event import Called
 from sagaproof._model.fault import Fault
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import ALL, Plan
+from sagaproof._model.redacted_names import is_named_by
 from sagaproof._problems.cause import Cause
 from sagaproof._problems.identity import Accepted
 from sagaproof._run.runner import Limits
@@ -109,7 +110,7 @@ class Exclusion:
 
     def covers(self, operation: str, fault: str) -> bool:
         """Return whether this exclusion matches the operation and the fault."""
-        return fnmatchcase(operation, self.operation) and fnmatchcase(fault, self.fault)
+        return is_named_by(operation, self.operation) and fnmatchcase(fault, self.fault)
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,7 +124,7 @@ class Condition:
 
     def covers(self, operation: str, fault: str) -> bool:
         """Return whether this condition matches the operation and the fault."""
-        return fnmatchcase(operation, self.operation) and fnmatchcase(fault, self.fault)
+        return is_named_by(operation, self.operation) and fnmatchcase(fault, self.fault)
 
 
 class _LevelDurations(tuple[str, ...]):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from fnmatch import fnmatchcase
 from typing import Final
 
 from sagaproof._checks.analysis.responses import is_nothing_to_undo, response_text
@@ -17,6 +16,7 @@ from sagaproof._model.fault import Observed
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
+from sagaproof._model.redacted_names import is_named_by
 from sagaproof.errors import UsageError
 
 
@@ -143,7 +143,7 @@ class RetryBudgets(Builtin):
 
     def _declared(self, operation: str) -> int | None:
         """The number of the first pattern that fits."""
-        return next((n for pattern, n in self._attempts.items() if fnmatchcase(operation, pattern)), None)
+        return next((n for pattern, n in self._attempts.items() if is_named_by(operation, pattern)), None)
 
 
 def _is_number(count: object) -> bool:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from fnmatch import fnmatchcase
 from itertools import combinations, pairwise
 from typing import NamedTuple
 
@@ -14,6 +13,7 @@ from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.event import Died, ToolRequested, ToolReturned
 from sagaproof._model.history import Call, History
+from sagaproof._model.redacted_names import is_named_by
 
 
 class ReverseOrder(Builtin):
@@ -75,7 +75,7 @@ class ReverseOrder(Builtin):
     def _is_free(self, one: Call, other: Call) -> bool:
         a, b = one.operation.full, other.operation.full
         return any(
-            (fnmatchcase(a, x) and fnmatchcase(b, y)) or (fnmatchcase(a, y) and fnmatchcase(b, x))
+            (is_named_by(a, x) and is_named_by(b, y)) or (is_named_by(a, y) and is_named_by(b, x))
             for x, y in self._independent
         )
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from fnmatch import fnmatchcase
 from typing import Final, Literal, NamedTuple, TypeAlias
 
 from sagaproof._checks.fate.record import Fate, Fates, Marker, Reason, Repeat, State, Visibility
+from sagaproof._model.redacted_names import is_named_by
 
 Kind: TypeAlias = Literal[
     "unknown-outcome",
@@ -144,7 +144,7 @@ class Policy(NamedTuple):
 
     def _guarantee(self, operation: str) -> str | None:
         for pattern, guarantee in self.delivery:
-            if fnmatchcase(operation, pattern):
+            if is_named_by(operation, pattern):
                 return guarantee
         return None
 
