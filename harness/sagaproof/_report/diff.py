@@ -268,10 +268,14 @@ def _remains(problem: ProblemPart, old: ScenarioPart, new: ScenarioPart) -> bool
     """Return whether a newer report shows a problem, or its example still violates one of its checks."""
     if any(one.id == problem.id or _continues(one, problem, new) for one in new.problems):
         return True
-    checks = {finding.check for finding in findings_of(problem, old)}
-    run = (problem.example.script, problem.plan)
-    return new.examples is None and any(
-        finding.check in checks and (finding.script, finding.plan) == run for finding in new.findings
+    if new.examples is not None:
+        return False
+    # A report has only the smallest plan of a finding. If that is not the example, their number must do.
+    now = {finding_key(finding): finding for finding in new.findings}
+    return any(
+        later.plan == problem.plan or (later.plan == finding.plan and later.plans >= finding.plans)
+        for finding in findings_of(problem, old)
+        if finding.where == problem.example.where and (later := now.get(finding_key(finding)))
     )
 
 
