@@ -22,7 +22,9 @@ from sagaproof._checks.mistakes import Mistake
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import Operation
 from sagaproof._model.redacted_names import is_named_by
+from sagaproof._rest.fake import RestFake
 from sagaproof._search.subject import Pattern
+from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
 
 _FIRST_MATCH_APPLIES: Final = frozenset({"attempts", "delivery"})
@@ -107,17 +109,20 @@ def patterns_of(exploration: Exploration) -> tuple[Pattern, ...]:
     )
 
 
-def early_patterns(patterns: Iterable[Pattern], systems: Collection[str], *, restarts: bool) -> list[Pattern]:
+def early_patterns(
+    patterns: Iterable[Pattern], systems: Mapping[str, System], *, restarts: bool
+) -> list[Pattern]:
     """Return the patterns that can be checked before any run.
 
-    The others may name what only a run declares: a function that `world.tool` wraps, or in a saga that
-    restarts, a store of its own.
+    The others may name what only a run declares: a function that `world.tool` wraps, an operation of a
+    REST fake, or in a saga that restarts, a store of its own.
     """
     early = []
     for pattern in patterns:
         owner = pattern.glob.partition(".")[0]
         may_be_store = restarts and owner not in systems
-        if not fnmatchcase("tools", owner) and not may_be_store:
+        is_discovered = fnmatchcase("tools", owner) or isinstance(systems.get(owner), RestFake)
+        if not is_discovered and not may_be_store:
             early.append(pattern)
     return early
 
