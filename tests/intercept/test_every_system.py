@@ -6,17 +6,23 @@ is injected in a run of its own.
 
 import asyncio
 import json
+import os
 import smtplib
 import sqlite3
 from collections.abc import Callable
 from contextlib import closing, contextmanager, nullcontext
-from functools import partial
+from functools import cache, partial
 from operator import itemgetter
 from typing import NamedTuple
 from unittest import mock
 from urllib.error import URLError
 
+import boto3
+import botocore.exceptions
 import httpx
+import moto
+import openai
+import psycopg
 import pytest
 import python_http_client.exceptions
 import requests
@@ -26,18 +32,32 @@ import stripe
 import urllib3
 from formance_sdk_python.models.errors import SDKBaseError
 from hubspot.crm.deals import ApiException
+from mcp.server.mcpserver import MCPServer
 from sendgrid.helpers.mail import Mail
 from tests.campaigns import attempt
+from tests.databases.conftest import postgres, postgres_url  # noqa: F401  # fixtures
 from tests.dialects.support import CARD, billing, formance, hubspot, send_letter, sendgrid
 
-from sagaproof import Plan, ToolError, database, explore, observed, rest, stores, write
+from sagaproof import (
+    Plan,
+    Script,
+    ToolCall,
+    ToolError,
+    agents,
+    database,
+    explore,
+    observed,
+    rest,
+    stores,
+    write,
+)
 from sagaproof._api.explored_test import exploration_of
 from sagaproof._api.options import ProjectOptions
 from sagaproof._api.registry import dialects
 from sagaproof._api.subjects import subject_of_test, systems_of_test
 from sagaproof._inject.injector import require_applicable
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._model.event import Called, StoreWrite
+from sagaproof._model.event import Called, Relayed, Sent, StoreWrite
 from sagaproof._model.fault import applicable
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.plan import EMPTY, Injection
@@ -45,7 +65,9 @@ from sagaproof._model.point import Phase
 from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner
 from sagaproof.errors import InternalError, UsageError
+from sagaproof.saga import JournalError, Runtime
 
+OPENAI = openai.OpenAI(api_key="made-up", base_url="https://model.test/v1", max_retries=0)
 HTTP = httpx.Client(timeout=5)
 WIKI = "https://wiki.test"
 CHARGES = "https://pay.test/charges"
@@ -65,12 +87,16 @@ BUILT_IN = (ToolError, ConnectionError, TimeoutError)
 
 
 class Row(NamedTuple):
-    """`calls` are independent: each is made whether or not the one before it has failed."""
+    """`calls` are independent: each is made whether or not the one before it has failed.
+
+    A row with an `agent` has no calls. It builds the agent from the list to which that adds what it catches.
+    """
 
     errors: tuple[type[BaseException], ...]
     calls: list[Callable]
     options: Callable[..., dict] = lambda _folder: {}
     mocks: Callable = nullcontext
+    agent: Callable | None = None
 
 
 def http(method, url, body=None):
@@ -141,6 +167,83 @@ def commit(_world):
         connection.execute("insert into orders values (1)")
 
 
+def commit_in_postgresql(_world):
+    with closing(psycopg.connect(os.environ["ORDERS_URL"])) as connection:
+        connection.execute("insert into orders (status) values ('new')")
+        connection.commit()
+
+
+@pytest.fixture
+def name(request, monkeypatch):
+    """The name of a row, whose server is running."""
+    if request.param == "PostgreSQL":
+        monkeypatch.setenv("ORDERS_URL", request.getfixturevalue("postgres_url"))
+    return request.param
+
+
+def append_to_journal(world):
+    Runtime([], journal=world.journal).start("order-1")
+
+
+def charge_with_a_handler(world):
+    world.on_event(lambda _event: None)
+    world.direct.billing.charge(**CREDIT)
+
+
+def send_batch(_world):
+    entries = [{"Id": text, "MessageBody": text} for text in "ab"]
+    sqs().send_message_batch(QueueUrl=sqs().meta.endpoint_url + "/123456789012/jobs", Entries=entries)
+
+
+@cache
+def sqs():
+    session = boto3.Session("made-up", "made-up", region_name="us-east-1")
+    return session.client("sqs")
+
+
+@contextmanager
+def mocked_aws():
+    with mock.patch.dict(os.environ, AWS_EC2_METADATA_DISABLED="true"), moto.mock_aws():
+        sqs().create_queue(QueueName="jobs")
+        yield
+
+
+def at_the_model_api(raised):
+    def entry(prompt):
+        messages = [{"role": "user", "content": prompt}]
+        try:
+            while calls := ask_model(messages):
+                for call in calls:
+                    HTTP.post("https://billing.test/credits", json=CREDIT)
+                    messages.append({"role": "tool", "tool_call_id": call.id, "content": "done"})
+        except Exception as error:
+            raised.append(error)
+            raise
+
+    return agents.model_api(entry)
+
+
+def ask_model(messages):
+    tools = [{"type": "function", "function": {"name": "credit", "parameters": {"type": "object"}}}]
+    with OPENAI.chat.completions.stream(model="gpt", messages=messages, tools=tools) as events:
+        message = events.get_final_completion().choices[0].message
+    messages.append(message.model_dump(exclude_none=True))
+    return message.tool_calls
+
+
+def behind_mcp(raised):
+    def credit(amount: int) -> None:
+        try:
+            HTTP.post("https://billing.test/credits", json={**CREDIT, "amount": amount})
+        except Exception as error:
+            raised.append(error)
+            raise
+
+    server = MCPServer("billing", log_level=None)
+    server.add_tool(credit)
+    return agents.mcp(server)
+
+
 ON_WIKI = [
     http("POST", f"{WIKI}/pages", {"title": "one"}),
     http("GET", f"{WIKI}/pages"),
@@ -155,6 +258,7 @@ ROWS = {
             lambda world: world.direct.billing.issue_credit(**CREDIT, key="a"),
             lambda world: world.direct.billing.undo_by_key("issue_credit", "a"),
             lambda world: world.direct.crm.get_ticket(ticket_id="9104"),
+            lambda world: world.direct.crm.add_notes(ticket_ids=["9104", "9105"], text="Seen."),
             lambda world: world.direct.mail.send(to="ada@example.com", subject="Hello", body="Done."),
             lambda world: world.direct.desk.open_case(title="Check", package={}),
         ],
@@ -228,14 +332,29 @@ ROWS = {
         ],
     ),
     "stores": Row((OSError,), [append_to_file, append_to_list]),
-    "database": Row((sqlite3.Error,), [commit], with_database),
+    "journal": Row((JournalError,), [append_to_journal]),
+    "sink": Row((OSError,), [lambda world: world.sink(len, name="log")("a line")]),
+    "events": Row(BUILT_IN, [charge_with_a_handler]),
+    "AWS": Row(
+        (botocore.exceptions.BotoCoreError, botocore.exceptions.ClientError),
+        [send_batch],
+        declaring(observed("aws", writes=[write("sqs.SendMessageBatch", irreversible=True)])),
+        mocked_aws,
+    ),
+    "SQLite": Row((sqlite3.Error,), [commit], with_database),
+    "PostgreSQL": Row(
+        (psycopg.Error,), [commit_in_postgresql], lambda _: {"systems": [database(os.environ["ORDERS_URL"])]}
+    ),
+    "model API": Row((openai.OpenAIError, httpx.TransportError), [], agent=at_the_model_api),
+    "MCP": Row((httpx.TransportError,), [], agent=behind_mcp),
 }
+NAMES = [pytest.param(name, marks=pytest.mark.integration if name == "PostgreSQL" else ()) for name in ROWS]
 
 
 def injections(history):
     """Yield each fault that the table allows at a point of a run."""
     for event in history.events:
-        if not isinstance(event, Called | StoreWrite):
+        if not isinstance(event, Called | StoreWrite | Sent | Relayed):
             continue
         operation, is_call = history.operations[event.point.operation], isinstance(event, Called)
         for fault in FAULTS.values():
@@ -243,7 +362,7 @@ def injections(history):
                 require_applicable(fault, event.point, operation, over_http=is_call and event.over_http)
             except UsageError:
                 continue
-            if applicable(fault, operation, event.phase if is_call else Phase.JOURNAL):
+            if applicable(fault, operation, Phase.JOURNAL if isinstance(event, StoreWrite) else event.phase):
                 yield Injection(event.point, fault.name, 1)
 
 
@@ -251,12 +370,16 @@ def injections(history):
 def running(name, folder, raised, catches=Exception):
     """Yield a function that runs a row under a plan. Its handlers add what they catch to `raised`."""
     row = ROWS[name]
+    options = row.options(folder)
 
-    @explore(recover=lambda world: None, **row.options(folder))  # noqa: ARG005
-    async def test(world):
-        if name.startswith("fakes"):
+    def set_up(world):
+        if "systems" not in options:
             world.billing.add_customer("cus_7")
             world.crm.add_ticket("9104")
+            world.crm.add_ticket("9105")
+
+    async def saga(world):
+        set_up(world)
         for call in row.calls:
             try:
                 if asyncio.iscoroutine(result := call(world)):
@@ -264,14 +387,19 @@ def running(name, folder, raised, catches=Exception):
             except catches as error:
                 raised.append(error)
 
+    if row.agent is None:
+        script, test = OPAQUE, explore(recover=lambda world: None, **options)(saga)  # noqa: ARG005
+    else:
+        script, agent = Script("credit", (ToolCall("credit", {"amount": 500}, "c1"),)), row.agent(raised)
+        test = explore(agent=agent, recover=agent, scripts=[script])(set_up)
     exploration = exploration_of(test)
     world = WorldHandle(systems_of_test(exploration, ProjectOptions()))
     subject = subject_of_test(exploration, name, {}, world, ProjectOptions())
     with closing(world), Runner(world, subject.driver, hosts=subject.hosts) as runner, row.mocks():
-        yield partial(runner.run, OPAQUE)
+        yield partial(runner.run, script)
 
 
-@pytest.mark.parametrize("name", ROWS)
+@pytest.mark.parametrize("name", NAMES, indirect=True)
 def test_each_fault_fires_and_raises_only_errors_of_the_client(name, tmp_path):
     raised, by_plan = [], {}
     with running(name, tmp_path, raised) as run:
@@ -291,7 +419,7 @@ GATE = "sagaproof._inject.gate._SHALLOW_CALLS"
 @pytest.mark.parametrize(
     ("name", "broken"),
     [
-        *((name, GATE) for name in ROWS),
+        *((name, GATE) for name in ROWS if name != "PostgreSQL"),
         ("rest", "sagaproof._rest.fake._FIRST_ID"),
         ("rest", "sagaproof._rest.dialect.route_of"),
         ("rest", "sagaproof._rest.dialect.object_body"),
@@ -338,6 +466,17 @@ def test_an_error_of_the_users_own_passes_through(call, error):
             call(world)
 
     assert not attempt(test).errors
+
+
+def test_the_table_has_each_fault(tmp_path):
+    tried = set()
+    for name in ROWS.keys() - {"PostgreSQL"}:
+        with running(name, tmp_path, []) as run:
+            tried.update(injection.fault for injection in injections(run(EMPTY)))
+
+    choices = {name for name, fault in FAULTS.items() if fault.is_choice}
+    # Temporal's server ends such an attempt, and raises nothing in it. See tests/temporal/test_verdicts.py.
+    assert FAULTS.keys() - tried - choices == {"activity-timeout"}
 
 
 def test_the_table_has_each_dialect():

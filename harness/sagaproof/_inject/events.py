@@ -13,7 +13,8 @@ import copy
 import inspect
 import threading
 from collections import Counter
-from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable
+from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable, Iterator
+from contextlib import contextmanager
 from fnmatch import fnmatchcase
 from functools import partial
 from typing import Any, Final, NamedTuple
@@ -188,6 +189,15 @@ class Events:
 
     async def _deliver_in_task(self) -> None:
         self.deliver_due()
+
+    @contextmanager
+    def in_another_process(self) -> Iterator[None]:
+        """Set the tasks of a paused process aside. They belong to its loop, which does not run meanwhile."""
+        paused, self._tasks = self._tasks, []
+        try:
+            yield
+        finally:
+            self._tasks = paused
 
     async def drain(self) -> None:
         """Deliver everything except late events, and wait for the handlers."""

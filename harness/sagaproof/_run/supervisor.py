@@ -237,7 +237,7 @@ class Supervisor:
         logged = len(log)
         process.pause(point)
         process.restart()
-        with outside_loop():
+        with outside_loop(), self._actor.events.in_another_process():
             # The new process shares neither the driver's state nor context variables with the paused one.
             ending = Context().run(self._run_successor, copy.copy(paused.driver))
         self._instance = paused

@@ -19,6 +19,7 @@ _SIGNS_OF_A_BUG: Final = (
     AttributeError,
     LookupError,
     NameError,
+    RuntimeError,
     StopIteration,
     TypeError,
     ValueError,
@@ -36,6 +37,8 @@ def is_own_bug(error: Exception) -> bool:
     """Return whether sagaproof's own code has failed, in contrast to raising on purpose or passing it on."""
     entry = _origin(error)
     if entry is None or not isinstance(error, _SIGNS_OF_A_BUG):
+        return False
+    if isinstance(error, RecursionError):  # the user's recursion may reach the limit in any frame
         return False
     instruction = dis.opname[entry.tb_frame.f_code.co_code[entry.tb_lasti]]
     if "RAISE" in instruction:
