@@ -76,12 +76,12 @@ TestMachine.settings = hypothesis.settings(max_examples=3, stateful_step_count=3
 ENTRY_POINTS = list(_TESTS)
 
 
+def files_of(entry_point, around, conftest=""):
+    return {"app": APP + around, "test_app": _HEAD + _TESTS[entry_point], "conftest": conftest}
+
+
 def hosted(example, entry_point, around, conftest=""):
     """Return a function that runs pytest on a correct saga, inside the `around(work)` of this source."""
-    files = {
-        "app": APP + around,
-        "test_app": _HEAD + _TESTS[entry_point],
-        "conftest": conftest,
-    }
+    files = files_of(entry_point, around, conftest)
     flags = ["--saga-audit"] if entry_point == "audit" else []
     return partial(example(files).run, "--saga-report=out", *flags)

@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from tests.plugin.hosted import ENTRY_POINTS, hosted
+from tests.plugin.hosted import ENTRY_POINTS, files_of, hosted
 
 POOLS = """
 import gc, threading
@@ -105,6 +105,15 @@ def test_ctrl_c_stops_the_search(example, entry_point, reaction):
 
     assert ran.result.ret == pytest.ExitCode.INTERRUPTED
     assert ran.text("runs.txt") == "4"
+
+
+@pytest.mark.usefixtures("default_sigint")
+def test_ctrl_c_stops_the_command(example):
+    project = example(files_of("world", INTERRUPTED.format(reaction="swallow")))
+
+    ran = project.command("run", "test_app.py::test_order")
+
+    assert (ran.result.ret, ran.text("runs.txt")) == (2, "4"), ran.output + ran.errors
 
 
 @pytest.mark.usefixtures("default_sigint")
