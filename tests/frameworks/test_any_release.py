@@ -4,6 +4,7 @@
 
 from contextlib import asynccontextmanager
 from importlib import import_module
+from typing import ClassVar
 
 import httpx
 import pytest
@@ -123,6 +124,7 @@ def test_a_machine_finds_a_credit_that_stays(framework):
     @seed(1)
     class Credits(AgentMachine):
         agent = agent_with(framework, credit)
+        options: ClassVar = {"level": "basic"}  # each further level would only find it again
 
         @staticmethod
         def set_up(world):

@@ -59,15 +59,18 @@ def test_the_naive_agent_fails_with_a_minimal_example_that_replays(framework):
     assert again.value.kind == kind
 
 
-BUDGETS = [
-    (25, 0),
-    pytest.param(250, seed_or(1), marks=[pytest.mark.soak, pytest.mark.seeded], id="250-fresh"),
-    *(pytest.param(1000, seed_or(1) + n, marks=pytest.mark.soak, id=f"1000-fresh+{n}") for n in (1, 2, 3)),
-]
+def budgets():
+    """CI searches with one framework, and replays `CORRECT_RUNS` with all. The soak searches with each."""
+    yield ("mcp", 25, 0)
+    for framework in FRAMEWORKS:
+        quick = [pytest.mark.soak, pytest.mark.seeded]
+        yield pytest.param(framework, 250, seed_or(1), marks=quick, id=f"{framework}-250-fresh")
+        for n in (1, 2, 3):
+            name = f"{framework}-1000-fresh+{n}"
+            yield pytest.param(framework, 1000, seed_or(1) + n, marks=pytest.mark.soak, id=name)
 
 
-@pytest.mark.parametrize(("count", "seeded"), BUDGETS)
-@pytest.mark.parametrize("framework", FRAMEWORKS)
+@pytest.mark.parametrize(("framework", "count", "seeded"), list(budgets()))
 def test_the_agent_behind_the_adapter_passes(framework, count, seeded):
     agent = behind_adapter(framework)
     result = machine_of(agent, seeded, recover=agent).run(how(count)).as_json()

@@ -30,6 +30,7 @@ from tests.frameworks.test_models import (
     subject_of,
 )
 from tests.messages import assert_any_message, assert_message, raises_message
+from tests.seeds import seed_or
 
 from sagaproof import AgentMachine, Plan, Script, ToolCall, agents, database, explore
 from sagaproof._api.campaigns import campaign_of_call
@@ -204,8 +205,7 @@ def test_setting_the_same_values_again_is_correct(level):
     assert (scenario.runs, problems(scenario)) == (3, [])
 
 
-@pytest.mark.parametrize("examples_max", [30, pytest.param(300, marks=pytest.mark.soak)])
-def test_compensating_before_the_new_run_is_correct(examples_max):
+def compensating_before_the_new_run():
     support = import_module("support_tools")
 
     async def entry(model, world):
@@ -221,15 +221,25 @@ def test_compensating_before_the_new_run_is_correct(examples_max):
             break
         return saga.ending
 
-    @seed(1)
     class Machine(import_module("test_support_machine").Support):
         agent = agents.langgraph(entry)
         options = {"families": ["agent", "outage", "lost answer"]}  # noqa: RUF012
 
+    return Machine
+
+
+def test_compensating_before_the_new_run_is_correct():
     grant = ToolCall("issue_credit", {"customer": "cus_7", "amount": 100}, "c1")
     reply = ToolCall("reply", {"to": "ada@example.com", "text": "Done."}, "c2")
-    Machine.replay(Script("the second attempt escalates", (grant, reply), give_up_after=2), FIRST_FAILS)
-    result = Machine.run(settings(max_examples=examples_max, stateful_step_count=12, database=None)).as_json()
+    script = Script("the second attempt escalates", (grant, reply), give_up_after=2)
+    compensating_before_the_new_run().replay(script, FIRST_FAILS)  # it raises if a check fails
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("examples_max", [pytest.param(30, marks=pytest.mark.seeded), 300])
+def test_a_machine_passes_if_the_agent_compensates_before_the_new_run(examples_max):
+    machine = seed(seed_or(1))(compensating_before_the_new_run())
+    result = machine.run(settings(max_examples=examples_max, stateful_step_count=12, database=None)).as_json()
     assert result["level"] == "strict"
     assert sum(step["injected"] for name, step in result["steps"].items() if "model_request" in name) > 2
 

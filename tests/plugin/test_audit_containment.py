@@ -261,11 +261,21 @@ def test_a_thread_that_outlives_its_run_stays_contained_and_does_not_hold_pytest
 
 # Blocking -----------------------------------------------------------------------------------------------
 
+# A conftest.py that lets a run block for three seconds instead of ten.
+SHORT_LIMIT = """
+from sagaproof._sandbox.watchdog import Watchdog
+
+init = Watchdog.__init__
+Watchdog.__init__ = lambda watchdog, _limit_s: init(watchdog, 3.0)
+"""
+
 
 @pytest.mark.integration
 @pytest.mark.parametrize("before", ["pass", "signal.alarm(0)"], ids=["alarm", "alarm taken by the code"])
 def test_a_saga_that_blocks_is_a_problem_and_other_tests_go_on(example, before):
-    project = project_with(example, "threading.Event().wait()", before=before, test_news=TEST_WITH_PROBLEM)
+    project = project_with(
+        example, "threading.Event().wait()", before=before, test_news=TEST_WITH_PROBLEM, conftest=SHORT_LIMIT
+    )
     ran = project.run(*AUDIT, apart=True).came_to(1, passed=2).audited(problems=2, sites=2)
     ran.says("[ignored-failure]", "[no-end]").does_not_say("unfinished threads")
 
@@ -280,7 +290,7 @@ except requests.Timeout:
     real_time.sleep(1.5)
     raise
 """
-    project = project_with(example, "threading.Event().wait()", after=after)
+    project = project_with(example, "threading.Event().wait()", after=after, conftest=SHORT_LIMIT)
     ran = project.run(*AUDIT, "--saga-report=out", apart=True).came_to(1, passed=1).audited(sites=2)
     [scenario] = json.loads(ran.text("out/report.json"))["scenarios"]
     hangs = [problem for problem in scenario["problems"] if problem["id"] == "no-end"]

@@ -10,7 +10,12 @@ from typing import Final
 from sagaproof.errors import InternalError
 
 _OWN_PACKAGES: Final = frozenset({"sagaproof", "sagaproof_fakes"})
-_FORWARDING_LAYERS: Final = ("sagaproof._intercept.", "sagaproof._sandbox.", "sagaproof._drivers.")
+_FORWARDING_LAYERS: Final = (
+    "sagaproof._intercept.",
+    "sagaproof._sandbox.",
+    "sagaproof._drivers.",
+    "sagaproof._inference.",
+)
 """These call the user's functions, mocks and drivers, whose exceptions must pass through."""
 
 _SIGNS_OF_A_BUG: Final = (
@@ -85,4 +90,5 @@ def _module_of(entry: TracebackType) -> str:
 
 
 def _is_standard(module: str) -> bool:
-    return module.partition(".")[0] in sys.stdlib_module_names
+    """Return whether a module works for its caller. A mock works for the user, as its `side_effect` does."""
+    return module.partition(".")[0] in sys.stdlib_module_names and module != "unittest.mock"
