@@ -23,6 +23,7 @@ import pytest
 
 TARGETS = {targets!r}.split()
 PASSING = ("sagaproof._sandbox.stdlib_patches", "sagaproof._intercept.mocks.calls", "spies")
+PASSING += ("sagaproof._intercept.boundary",)
 PASSING += ("sagaproof._intercept.function_calls", "sagaproof._sandbox.patching")
 PLACES = {{one: (pkgutil.resolve_name(one.rpartition(".")[0]), one.rpartition(".")[2]) for one in TARGETS}}
 PROBE, own_calls, probed = object(), set(), set()

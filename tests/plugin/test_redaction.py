@@ -90,13 +90,14 @@ def machine(needed):
 
 
 @pytest.mark.parametrize("needed", [None, "made-up"])
-def test_the_program_of_a_machine_keeps_a_credential_only_if_it_needs_it(needed):
+def test_the_program_of_a_machine_reads_a_credential_only_if_it_needs_it(needed):
     with pytest.raises(AssertionError) as caught:
         machine(needed).replay(Script("s", (ToolCall("credit", {"password": "made-up"}, "c1"),)))
     report, _, program = str(caught.value).partition("Paste this")
     assert "credit <redacted>" in report
-    assert "made-up" not in report
-    assert repr({"password": needed or "<redacted>"}) in program
+    assert "made-up" not in report + program
+    value = "os.environ['SAGAPROOF_PASSWORD']" if needed else "'<redacted>'"
+    assert f"{{'password': {value}}}" in program
 
 
 NASTY = "a\x1b]0;title\x9b2J\u202eb"
