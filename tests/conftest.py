@@ -16,9 +16,9 @@ from tests import durations, messages, slow, soak_record
 WANT = "needs "
 SCHEDULE = durations.Schedule.of("soak" if os.environ.get("SAGAPROOF_SEED") else "ci")
 
-# freezegun reads every attribute of every loaded module. kubernetes then imports its models, and fails to
+# freezegun reads every attribute of every loaded module. These SDKs then import their models, and would
 # define them with freezegun's datetime.
-freezegun.configure(extend_ignore_list=["kubernetes"])
+freezegun.configure(extend_ignore_list=["formance_sdk_python", "kubernetes"])
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

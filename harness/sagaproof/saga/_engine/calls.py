@@ -12,8 +12,9 @@ from sagaproof.saga._engine.access import checkpoint, then_checkpoint
 from sagaproof.saga._engine.admission import AdmittedCall, Call, admit, recorded_result
 from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import CALLING_SAGA, Core, describe_error, json_copy
-from sagaproof.saga._engine.delivery import Delivery, await_abandoned, delivering
+from sagaproof.saga._engine.delivery import await_abandoned, delivering
 from sagaproof.saga._engine.driver import Driver
+from sagaproof.saga._engine.in_flight import Delivery
 from sagaproof.saga._engine.order import record_order
 from sagaproof.saga._engine.outcomes import (
     record_applied,

@@ -16,9 +16,8 @@ from sagaproof.saga._cases.case import Desk
 from sagaproof.saga._cases.redactor import Redactor
 from sagaproof.saga._engine.access import Access, Mutex
 from sagaproof.saga._engine.attempts import Attempts, RateLimits
-from sagaproof.saga._engine.delivery import Delivery
 from sagaproof.saga._engine.driver import Driver
-from sagaproof.saga._engine.in_flight import InFlightCalls, Signal
+from sagaproof.saga._engine.in_flight import Delivery, InFlightCalls, Signal
 from sagaproof.saga._engine.key_age import KeyAges
 from sagaproof.saga._engine.lease_holder import LeaseHolder
 from sagaproof.saga._engine.ports import Port

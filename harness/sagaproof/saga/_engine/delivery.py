@@ -7,33 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from sagaproof.saga._engine.access import current_task
-
-if TYPE_CHECKING:
-    from sagaproof.saga._engine.core import Core
+from sagaproof.saga._engine.core import Core
+from sagaproof.saga._engine.in_flight import Delivery
 
 PATCH: Final = "reported-on-delivery"
-
-
-class Delivery:
-    """One `call` or `call_all`, from its start until it returns to its caller or raises.
-
-    `call_ids` are the calls that it has taken up so far, and `successes` those whose result is ok.
-    """
-
-    def __init__(self, tools: Iterable[str]) -> None:
-        self.tools = list(tools)
-        self.call_ids: list[str] = []
-        self.successes: list[str] = []
-        self._caller = current_task()
-        self._cancellations = self._caller.cancelling() if self._caller else 0
-
-    @property
-    def is_abandoned(self) -> bool:
-        """Whether its caller has been cancelled since it began."""
-        return self._caller is not None and self._caller.cancelling() > self._cancellations
 
 
 @contextmanager

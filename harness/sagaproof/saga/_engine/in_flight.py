@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager
 
+from sagaproof.saga._engine.access import current_task
 from sagaproof.saga._engine.ports import Latch, Port
 
 
@@ -86,3 +87,22 @@ class InFlightCalls:
         finally:
             for call_id in call_ids:
                 self.remove(call_id)
+
+
+class Delivery:
+    """One `call` or `call_all`, from its start until it returns to its caller or raises.
+
+    `call_ids` are the calls that it has taken up so far, and `successes` those whose result is ok.
+    """
+
+    def __init__(self, tools: Iterable[str]) -> None:
+        self.tools = list(tools)
+        self.call_ids: list[str] = []
+        self.successes: list[str] = []
+        self._caller = current_task()
+        self._cancellations = self._caller.cancelling() if self._caller else 0
+
+    @property
+    def is_abandoned(self) -> bool:
+        """Whether its caller has been cancelled since it began."""
+        return self._caller is not None and self._caller.cancelling() > self._cancellations

@@ -17,9 +17,10 @@ from sagaproof.saga._engine import ending
 from sagaproof.saga._engine.admission import Call
 from sagaproof.saga._engine.approval import send_questions
 from sagaproof.saga._engine.core import Core
-from sagaproof.saga._engine.delivery import PATCH, Delivery, await_abandoned, delivering, mark_reported
+from sagaproof.saga._engine.delivery import PATCH, await_abandoned, delivering, mark_reported
 from sagaproof.saga._engine.ending import Ending, require_ending
 from sagaproof.saga._engine.escalation import send_case
+from sagaproof.saga._engine.in_flight import Delivery
 from sagaproof.saga._temporal.guard import Guard
 from sagaproof.saga._temporal.handlers import Hosted
 from sagaproof.saga._temporal.limits import FULL
