@@ -141,7 +141,7 @@ def explored_once(name: str) -> Campaign:
     subject, settings = subject_of_scenario(one.scenario), settings_of(one)
     if name in ONLY_PROBLEM:
         return explore(subject, replace(settings, runs_max=10**6))
-    if name in PAIRS:
+    if shows_in_a_run(one, subject):
         return explore(subject, replace(settings, fail_fast=True))
     return explore(subject, settings, enough=frozenset(one.expect))
 
