@@ -13,6 +13,10 @@ import pytest
 from hypothesis import given, settings, strategies
 from tests import durations, messages, slow, soak_record
 
+# pytester unloads what a nested session has imported, but a package keeps its submodules as attributes.
+# A later `from package import module` would then mix the classes of two imports.
+import sagaproof._drivers.model_api.driver  # noqa: F401
+
 WANT = "needs "
 SCHEDULE = durations.Schedule.of("soak" if os.environ.get("SAGAPROOF_SEED") else "ci")
 
