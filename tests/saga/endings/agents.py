@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import defaultdict
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial, update_wrapper
 from random import Random
 
@@ -82,6 +82,8 @@ def generate(seed):
         turns += [_turn(random, wishes), *(_turn(random, ()) for _ in range(random.choice([0, 0, 0, 1])))]
     turns += [_turn(random, ()) for _ in range(random.choice([0, 4, 4, 4]))]
     ids = random.choice(["none", "own", "replayed"])
+    if ids == "replayed" and random.random() < 0.5:  # so that there is much to replay
+        turns[-1] = replace(turns[-1], crashes_afterwards=True)
     return Agent(seed, tuple(tools), tuple(turns), ids, gives_up=random.random() < 0.45)
 
 
@@ -152,7 +154,8 @@ def tools_of(agent, service, *, is_async):
 def _tool(declared, client, *, is_async):
     names = {"call"} | declared.options & {"lookup", "fence"}
     if declared.effect in UNDONE:
-        names |= {"undo"} | declared.options & {"still_stands" if declared.creates else "before"}
+        optional = {"before", "still_stands"} if declared.creates else {"before"}
+        names |= {"undo"} | declared.options & optional
     wrap = _suspending if is_async else partial
     hooks = {name: update_wrapper(wrap(getattr(client, name)), getattr(client, name)) for name in names}
     if "undo" in hooks:
@@ -218,6 +221,8 @@ class Player:
         equal = [request for request in self.requests if _item(request.wish) == _item(wish)]
         if not wish.tool.creates or not equal:
             return True
+        if "before" in wish.tool.options:
+            return False  # a crash in that hook leaves the same journal as one just after the first creation
         return not self.has_crashed and not any(request in equal for request in self._unconfirmed())
 
     def _new_id(self, wish):
@@ -285,16 +290,19 @@ class Player:
 
     async def _recover(self, *, replays=True):
         self.has_crashed = True
-        # A creation that was refused or cancelled may have no record, and its retry has another id.
-        told = {"ok", "unknown", "crash"}
-        sent = [one for one in self.requests if one.told in told or not one.wish.tool.creates]
-        latest = {request.call_id: request for request in sent}
-        script = [request for request in sent if latest[request.call_id] is request]
+        latest = {request.call_id: request for request in self.requests}
+        script = [request for request in self.requests if latest[request.call_id] is request]
 
         async def resume():
             self.saga = await self.restart()
+            created = set()  # a handler does not retry what has succeeded this time
             for request in script if replays and self.agent.ids == "replayed" else ():
-                await self._send([Request(request.wish, request.call_id)])
+                if request.wish in created:
+                    continue
+                again = Request(request.wish, request.call_id)
+                await self._send([again])
+                if again.told == "ok" and again.wish.tool.creates:
+                    created.add(again.wish)
 
         while not await self._survives(resume()):
             pass

@@ -37,7 +37,7 @@ class Service:
         """Do the work, or not. The n-th request of an operation has the same fault on every runtime."""
         self._requests[tool, operation] += 1
         random = Random(f"{self._seed} {tool} {operation} {self._requests[tool, operation]}")
-        faults = WRITE_FAULTS if operation == "call" else OTHER_FAULTS
+        faults = WRITE_FAULTS if operation in {"call", "before"} else OTHER_FAULTS
         (fault,) = random.choices([*faults, "none"], [*faults.values(), 100 - sum(faults.values())])
         self.log.append(f"{tool}.{operation}: {fault}")
         if fault == "rejected":

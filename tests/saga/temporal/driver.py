@@ -7,14 +7,23 @@ from contextlib import asynccontextmanager
 from temporalio.client import Client
 from temporalio.worker import Worker
 from tests.saga.temporal.shop import ACTIVITIES, SERVICES, echo
-from tests.saga.temporal.workflows import Bulk, Cart, Impatient, Order, Parent, Repeating, Subscription
+from tests.saga.temporal.workflows import (
+    Bulk,
+    Cart,
+    Impatient,
+    Order,
+    Parent,
+    Redelivered,
+    Repeating,
+    Subscription,
+)
 
 from sagaproof.saga.temporal import decide
 
 # By default a timer takes at least a second.
 FAST_TIMERS = ("--dynamic-config-value", 'history.timerProcessorMaxTimeShift="1ms"')
 
-WORKFLOWS = [Order, Subscription, Cart, Parent, Bulk, Impatient, Repeating]
+WORKFLOWS = [Order, Subscription, Cart, Parent, Bulk, Impatient, Repeating, Redelivered]
 
 _NUMBERS = itertools.count(1)
 

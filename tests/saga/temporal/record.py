@@ -8,7 +8,7 @@ from pathlib import Path
 
 from tests.saga.temporal.driver import FAST_TIMERS, driving, until_waiting
 from tests.saga.temporal.shop import Http
-from tests.saga.temporal.workflows import Bulk, Cart, Impatient, Repeating
+from tests.saga.temporal.workflows import Bulk, Cart, Impatient, Redelivered, Repeating
 from tests.temporal_server import development_server
 
 from sagaproof.saga import Decision, Found, NothingToUndo, PartialEffect
@@ -115,7 +115,14 @@ async def overtaken_and_undone(order):
     assert await repeat(order, "rename", gives_up=True) == "escalated"
 
 
-REPEATS = (deadline, abandoned, sent_anew, overtaken, overtaken_and_undone)
+async def unsent(order):
+    """A refused call is requested again after its retry."""
+    await order.start_workflow(Redelivered)
+    await order.handle.result()
+    assert order.service.names == "label mail"
+
+
+REPEATS = (deadline, abandoned, sent_anew, overtaken, overtaken_and_undone, unsent)
 STORIES = (completed, compensated, waiting, cancelled, closed_early, never_finished, wide, *REPEATS)
 
 

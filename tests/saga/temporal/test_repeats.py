@@ -6,9 +6,11 @@ from temporalio.worker import Replayer
 from tests.saga.temporal.driver import WORKFLOWS, driving
 from tests.saga.temporal.record import REPEATS
 
-from sagaproof.saga._engine import delivery, order
+from sagaproof.saga._engine import delivery, order, unsent
 
 pytestmark = [pytest.mark.integration, pytest.mark.asyncio]
+
+PATCHES = {delivery.PATCH, order.PATCH, unsent.PATCH}
 
 each_story = pytest.mark.parametrize("story", REPEATS)
 
@@ -23,9 +25,7 @@ async def test_story_ends_as_it_should(address, story):
 async def test_workflow_from_before_the_rule_keeps_its_path(address, monkeypatch, story):
     patched = workflow.patched
     with monkeypatch.context() as patch:
-        patch.setattr(
-            workflow, "patched", lambda name: name not in {delivery.PATCH, order.PATCH} and patched(name)
-        )
+        patch.setattr(workflow, "patched", lambda name: name not in PATCHES and patched(name))
         async with driving(address) as driver:
             with pytest.raises(AssertionError):
                 await story(driver)

@@ -169,6 +169,18 @@ class Repeating:
 
 
 @workflow.defn
+class Redelivered:
+    """Handles one request twice. Its mail is refused beside another write, and retried under another id."""
+
+    @workflow.run
+    async def run(self) -> None:
+        async with RUNTIMES["saga"].start() as saga:
+            await saga.call_all([Call("label", {"text": "A"}, "label"), Call("mail", {}, "mail-1")])
+            await saga.call("mail", {}, "mail-2")
+            await saga.call("mail", {}, "mail-1")
+
+
+@workflow.defn
 class Bulk:
     """Makes turns of `[tool, calls, bytes of each argument]` in each saga, whatever their results."""
 

@@ -16,6 +16,7 @@ from sagaproof.saga._engine.core import Core, describe_error, json_copy
 from sagaproof.saga._engine.delivery import lost_results
 from sagaproof.saga._engine.order import must_be_sent_anew, record_repeated_id
 from sagaproof.saga._engine.pivot import Objection, pivot_refusal, unsettled_reason
+from sagaproof.saga._engine.unsent import PATCH, possible_retries
 from sagaproof.saga._journal.keys import UNDO_SUFFIX, id_problem, key_of_read, keys_of_write
 from sagaproof.saga._journal.spent_keys import SpentKey, is_remembered, retired_keys
 from sagaproof.saga._journal.state import StepState, UndoState
@@ -186,7 +187,7 @@ async def _admit_write(
     core: Core, admitted: AdmittedCall, args: dict[str, Any], call_id: str, *, alone: bool
 ) -> AdmittedCall | Result:
     tool = admitted.tool
-    if refusal := _refuse_if_over(core):
+    if refusal := _refuse_if_over(core) or _refuse_if_retried(core, tool, args, call_id):
         return refusal
     # Repeats come before the rules: a refusal says "not applied", which may be false for the earlier call.
     if repeated := await match_arguments(core, call_id, tool, args, admitted.kwargs):
@@ -218,6 +219,18 @@ def _refuse_if_over(core: Core) -> Result | None:
         return None
     how = f"has ended ({core.state.status})" if core.state.status else "is ending"
     return refused(f"saga {core.state.id!r} {how} and accepts no more calls")
+
+
+def _refuse_if_retried(core: Core, tool: Tool, args: dict[str, Any], call_id: str) -> Result | None:
+    """Refuse a call again that was not sent when it was first made, and has been retried under another id."""
+    later = (step for step in possible_retries(core.state, call_id) if step.tool == tool.name)
+    retry = next((step for step in later if tool.schema.is_same_call(step.args, args)), None)
+    if retry is None or not core.config.port.patched(PATCH):
+        return None
+    return refused(
+        f"{tool.name} was not called: {call_id!r} was not sent when it was first requested, and was retried "
+        f"as {retry.call_id!r}. Use that id to get the result, or a new id for a second call"
+    )
 
 
 async def _refuse_if_in_doubt(core: Core, tool: Tool, call_id: str) -> Result | None:

@@ -180,6 +180,8 @@ async def call_all(core: Core, requested: Sequence[Call], *, alone: bool = True)
     All intents are journalled, in the given order, before any call is sent. They are undone in reverse order.
     """
     tools = written_tools(core, requested)
+    for request in requested:  # from here on, a cancellation may keep it from being sent
+        _remember(core, request, request.call_id)
     if CALLING_SAGA.get() != core.state.id:  # a tool must not wait for its own call
         await await_abandoned(core, tools)
     with delivering(core, tools) as delivery:
@@ -217,6 +219,7 @@ async def _run_turn(
             call_ids.append(call_id)
             if isinstance(call_id, str):  # any other is refused
                 delivery.call_ids.append(call_id)
+            _remember(core, request, call_id)
             admitted.append(await admit(core, request, call_id, alone=alone))
         await checkpoint()
     except BaseException as error:
@@ -235,6 +238,11 @@ async def _run_turn(
             delivery.successes.append(call_id)
         finalized.append(_finalize_result(core, request, entry, result))
     return finalized
+
+
+def _remember(core: Core, request: Call, call_id: str | None) -> None:
+    if call_id is not None and written_tools(core, [request]):
+        core.unsent.add(call_id)
 
 
 async def _withdraw(core: Core, admitted: Sequence[AdmittedCall | Result], *, is_cancelled: bool) -> None:

@@ -22,6 +22,7 @@ from sagaproof.saga._engine.key_age import KeyAges
 from sagaproof.saga._engine.lease_holder import LeaseHolder
 from sagaproof.saga._engine.ports import Port
 from sagaproof.saga._engine.telemetry import Attempt
+from sagaproof.saga._engine.unsent import UnsentCalls
 from sagaproof.saga._journal.leases import ATTEMPTS_MAX, LEASE_S, LeasedJournal
 from sagaproof.saga._journal.spent_keys import SpentKeys
 from sagaproof.saga._journal.state import SagaState, StepState
@@ -115,6 +116,7 @@ class Core:
     key_ages: KeyAges = field(init=False)
     changed: Signal = field(init=False)
     in_flight: InFlightCalls = field(init=False)
+    unsent: UnsentCalls = field(init=False)
     lease: LeaseHolder = field(init=False)
     redactor: Redactor = field(init=False)
     _spent_keys: SpentKeys | None = field(init=False, default=None)
@@ -124,6 +126,7 @@ class Core:
         self.unreported |= self.state.unreported.keys()
         self.changed = Signal(self.lock, self.config.port)
         self.in_flight = InFlightCalls(self.lock, self.changed)
+        self.unsent = UnsentCalls(self.state, self.deliveries, self.lock)
         self.lease = LeaseHolder(self.config.leases, self.config.lease_s, self.state)
         self.mutex = self.config.access.mutex(self.lock)
         self.key_ages = KeyAges(self.config.clock, self.state, self.config.journal)
@@ -149,7 +152,7 @@ class Core:
                 self.is_writing = False
 
     def _build_record(self, kind: Kind, body: dict[str, Any]) -> Record:
-        """Redact the errors in a record, and add the origin of a call id that it introduces."""
+        """Redact the errors in a record, and add what is known about a call id that it introduces."""
         body = dict(body)
         for name in _ERROR_FIELDS:
             text = body.get(name)
@@ -158,6 +161,8 @@ class Core:
         introduces_call_id = kind == "intent" or "same_as" in body
         if introduces_call_id and body["call_id"] in self.origins:
             body["origin"] = self.origins[body["call_id"]]
+        if introduces_call_id and (unsent := self.unsent.before(body["call_id"])):
+            body["unsent"] = unsent
         return Record(kind, body)
 
     async def begin(self, body: dict[str, Any]) -> None:

@@ -205,6 +205,7 @@ class SagaState:
     unreported: dict[str, StepState] = field(default_factory=dict)
     irreversible: dict[str, StepState] = field(default_factory=dict)
     same_as: dict[str, str] = field(default_factory=dict)
+    unsent: dict[str, int] = field(default_factory=dict)  # the record that lists each call without a step
     origins: dict[str, dict[str, Any]] = field(default_factory=dict)  # see `Core.origins`
     notes: list[Note] = field(default_factory=list)
     is_unwinding: bool = False
@@ -254,6 +255,8 @@ class SagaState:
             fold(self, record.body)
             if "origin" in record.body:
                 self.origins[record.body["call_id"]] = record.body["origin"]
+            for call_id in record.body.get("unsent", ()):
+                self.unsent.setdefault(call_id, self.number)
         except (KeyError, TypeError) as error:
             raise UnreadableJournal(
                 f"record {self.number + 1} of saga {self.id!r}, {record.kind}, is incomplete or "
