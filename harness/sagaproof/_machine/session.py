@@ -244,7 +244,8 @@ class Session:
 
     def _is_symptom(self, trial: Trial, kind: Kind) -> bool:
         """Return whether the report would file this example under another mistake at the same step."""
-        known = {(cause.mistake, cause.step) for cause in self._by_cause}
+        accepts = self.trials.settings.accepts
+        known = {(cause.mistake, cause.step) for cause in self._by_cause if not accepts(cause)}
         return all(
             any((deeper, cause.step) in known for deeper in cause.unless)
             for cause in trial.causes

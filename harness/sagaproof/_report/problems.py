@@ -19,17 +19,24 @@ from sagaproof.errors import PlanError
 _NAMES_MAX = 3
 
 
-def group(occurrences: Iterable[OccurrencePart]) -> tuple[ProblemPart, ...]:
-    """Return one problem for each mistake, most harmful first. The input order does not matter."""
+def group(
+    occurrences: Iterable[OccurrencePart], accept: Iterable[tuple[str, str]] = ()
+) -> tuple[ProblemPart, ...]:
+    """Return one problem for each mistake, most harmful first. The input order does not matter.
+
+    Nothing is filed under an occurrence that `accept=` covers, which would hide it.
+    """
     ordered = sorted(occurrences, key=_example_order)
+    accepted = [Accepted(problem) for problem, _ in accept]
+    explaining = [one for one in ordered if not any(entry.covers(_own_symptoms(one)) for entry in accepted)]
     by_mistake: dict[str, list[OccurrencePart]] = {}
     roots: dict[int, OccurrencePart] = {}
     for one in ordered:
         # Two occurrences may explain each other. The first that is reached as an explanation stays one.
-        deeper = roots.get(id(one)) or _explanation(one, ordered)
+        deeper = roots.get(id(one)) or _explanation(one, explaining)
         root = roots[id(one)] = roots.setdefault(id(deeper), deeper)
         by_mistake.setdefault(root.mistake, []).append(one)
-    shown = {(symptom.problem, one.step) for one in ordered for symptom in _own_symptoms(one)}
+    shown = {(symptom.problem, one.step) for one in explaining for symptom in _own_symptoms(one)}
     return _ranked(_problem(mistake, some, shown) for mistake, some in by_mistake.items())
 
 

@@ -358,8 +358,7 @@ class Explorer:
         """
 
         def is_new(cause: Cause) -> bool:
-            is_accepted = self._settings.accepts(cause) or self._settings.accepted_ids & {*cause.unless}
-            return is_specific(cause.mistake) and not is_accepted
+            return is_specific(cause.mistake) and not self._settings.accepts(cause)
 
         evaluator = Evaluator(self._worker.subject, self._settings)
         for example in (one.example for one in lower.occurrences if is_new(one.cause)):

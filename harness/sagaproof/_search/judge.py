@@ -68,7 +68,6 @@ class Judge:
         self._ruled = ruled if settings.level == "basic" else None
         self.policy = policy_of(settings)
         self.best_effort = BestEffort(settings.best_effort)
-        self._accepted = settings.accepted_ids
         checks = [self._with_policy(check) for check in settings.profile.select(checks)]
         self._checks = tuple(check for check in checks if isinstance(check, RunCheck))
         self._on_error = on_error
@@ -205,12 +204,7 @@ class Judge:
                     causes.setdefault(slug, cause)  # the first saga counts, as in `judge`
         rest = {slug: verdict for slug, verdict in violations.items() if slug not in causes}
         causes.update(zip(rest, diagnose(self.view(history), rest, self.policy), strict=True))
-        return tuple(self._on_its_own(causes[slug]) for slug in violations)
-
-    def _on_its_own(self, cause: Cause) -> Cause:
-        """Return a cause that is never filed under an accepted problem, which would hide it."""
-        deeper = tuple(mistake for mistake in cause.unless if mistake not in self._accepted)
-        return cause._replace(unless=deeper)
+        return tuple(causes[slug] for slug in violations)
 
     def applies(self, check: Check, facts: Facts) -> bool:
         """Return whether a check applies. One that raises does not."""

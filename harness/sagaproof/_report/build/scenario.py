@@ -85,7 +85,7 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
         surplus=() if expectation is None else expectation.surplus,
         scripts=tuple(campaign.scripts),
         runs=campaign.runs,
-        problems=group(occurrences),
+        problems=group(occurrences, campaign.settings.accept),
         findings=tuple(
             finding_part(
                 finding,

@@ -32,7 +32,7 @@ def sum_shards(parts: Sequence[ScenarioPart]) -> ScenarioPart:
     if len(parts) == 1:
         (alone,) = parts
         return alone if alone.shard is None else _with_status(_with_notices(alone, parts))
-    shard = _shards_of(parts)
+    shard, settings = _shards_of(parts), parts[0].settings
     occurrences = tuple(one for part in parts for one in part.occurrences)
     tally = sum_tallies([part.tally for part in parts])
     grid = merge_grids([part.grid for part in parts], partial(sum_cells, scripts=parts[0].scripts))
@@ -43,7 +43,7 @@ def sum_shards(parts: Sequence[ScenarioPart]) -> ScenarioPart:
             "checks": sum_checks([part.checks for part in parts]),
             "sometimes": sum_sometimes([part.sometimes for part in parts]),
             "findings": merge_findings([part.findings for part in parts], parts[0].scripts, add=True),
-            "problems": group(occurrences),
+            "problems": group(occurrences, () if settings is None else settings.accept),
             "occurrences": () if shard is None else occurrences,
             "shard": shard,
         }
