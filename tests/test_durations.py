@@ -79,7 +79,9 @@ def test_the_long_tests_of_one_file_run_on_both_workers(pytester, monkeypatch):
     """
     pytester.makepyfile(test_alone=test, test_shared=test)
 
-    pytester.runpytest_subprocess("-p", "xdist.plugin", "-n2", "--dist=loadfile").assert_outcomes(passed=8)
+    # In the order of collection, each worker starts with one test of `test_alone`, however fast the other is.
+    options = ("-p", "xdist.plugin", "-n2", "--dist=loadfile", "--no-loadscope-reorder")
+    pytester.runpytest_subprocess(*options).assert_outcomes(passed=8)
 
     files = sorted(path.name.partition("-")[0] for path in pytester.path.glob("*.ran"))
     assert files == ["test_alone", "test_alone", "test_shared"]
