@@ -34,7 +34,7 @@ def require_known_problems(exploration: Exploration) -> None:
     """Raise `UsageError` if `accept` names something that is not a problem."""
     problems = {*map(str, Mistake), *(check.slug for check in exploration.checks)}
     problems |= {slug for slug, traits in TRAITS.items() if traits.mistake is None}
-    for problem in sorted(dict(exploration.settings().accept).keys() - problems):
+    for problem in sorted(exploration.settings().accepted_ids - problems):
         raise UsageError(
             f"accept= names {problem!r}, which is not the id of a problem",
             where=exploration.name,

@@ -259,6 +259,11 @@ class Settings(CampaignOptions):
         if self.coverage and self.shard is not None:
             raise UsageError("coverage is not measured in shards", advice="Use --saga-coverage without one.")
 
+    @property
+    def accepted_ids(self) -> frozenset[str]:
+        """The problems that `accept` lists."""
+        return frozenset(problem for problem, _ in self.accept)
+
     def accepts(self, cause: Cause) -> bool:
         """Return whether `accept` lists a problem that the findings of a cause show."""
         return any(Accepted(problem).covers(cause.symptoms) for problem, _ in self.accept)
