@@ -16,13 +16,15 @@ from tests.temporal_server import development_server
 from sagaproof.saga import AsyncRuntime, CallableDesk, Runtime, SqliteJournal
 from sagaproof.saga.temporal import TemporalRuntime
 
-pytestmark = [pytest.mark.seeded, pytest.mark.asyncio]
+pytestmark = pytest.mark.asyncio
 
 DESK = CallableDesk(lambda _case, _key: None)
 
 
 def sizes(small, large):
-    return pytest.mark.parametrize("count", [small, pytest.param(large, marks=pytest.mark.soak)])
+    """Give only the large sample a fresh seed. A small one can miss the shares in `judge` by chance."""
+    fresh = pytest.param(large, marks=[pytest.mark.soak, pytest.mark.seeded])
+    return pytest.mark.parametrize("count", [small, fresh])
 
 
 def agents(count):
@@ -100,7 +102,7 @@ class Playing:
 
 
 @pytest.mark.integration
-@sizes(20, 100)
+@sizes(20, 200)
 async def test_no_false_ending_on_temporal(count):
     """An agent that crashes gets a worker without a cache, which forgets and replays it after each task."""
     services, activities = {}, []
