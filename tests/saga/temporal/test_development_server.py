@@ -1,4 +1,4 @@
-"""The server that the tests start reports a failed start, and does not outlive them."""
+"""The server that the tests start is tried again after a failed start, and does not outlive them."""
 
 import os
 import signal
@@ -17,6 +17,38 @@ with development_server() as address:
     print(address, flush=True)
     input()
 """
+
+# Stands in for the server. It logs the port of each start, and exits on the first FAILURES of them.
+UNSTEADY_SERVER = """#!/bin/sh
+while [ "$1" != --port ]; do shift; done
+echo "$2" >> "$0.ports"
+if [ "$(wc -l < "$0.ports")" -le "$FAILURES" ]; then echo "panic: nil pointer dereference"; exit 2; fi
+echo "Metrics: none"
+sleep 600
+"""
+
+
+@pytest.fixture
+def ports_tried(monkeypatch, tmp_path):
+    program = tmp_path / "temporal"
+    program.write_text(UNSTEADY_SERVER)
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    return lambda: (tmp_path / "temporal.ports").read_text().split()
+
+
+def test_server_that_exits_while_starting_is_started_again(monkeypatch, ports_tried):
+    monkeypatch.setenv("FAILURES", "2")
+    with development_server() as address:
+        _, _, last = ports_tried()
+        assert address == f"127.0.0.1:{last}"
+
+
+def test_server_that_always_exits_is_an_error_with_its_output(monkeypatch, ports_tried):
+    monkeypatch.setenv("FAILURES", "100")
+    with pytest.raises(RuntimeError, match="panic: nil pointer"), development_server():
+        pass
+    assert len(ports_tried()) == 3
 
 
 def test_missing_program_skips(monkeypatch, tmp_path):
