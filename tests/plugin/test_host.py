@@ -1,6 +1,7 @@
 """Finalizers, thread pools and Ctrl-C in the code under test, under each entry point."""
 
 import json
+import os
 
 import pytest
 from tests.plugin.hosted import ENTRY_POINTS, files_of, hosted
@@ -114,6 +115,38 @@ def test_ctrl_c_stops_the_command(example):
     ran = project.command("run", "test_app.py::test_order")
 
     assert (ran.result.ret, ran.text("runs.txt")) == (2, "4"), ran.output + ran.errors
+
+
+INTERRUPTED_IN_A_WORKER = """
+import multiprocessing, os, select, signal, threading
+
+def around(work):
+    parent = multiprocessing.parent_process()
+    if parent is None:
+        select.select([], [], [], 0.05)  # a few quick runs would be made without workers
+        return work()
+    try:
+        with open("worker.txt", "x") as file:
+            file.write(str(os.getpid()))
+        os.kill(parent.pid, signal.SIGINT)  # a terminal signals every process of the job
+        signal.raise_signal(signal.SIGINT)
+    except BaseException:
+        pass
+    while True:
+        try:
+            threading.Event().wait(60)
+        except BaseException:
+            continue
+"""
+
+
+@pytest.mark.usefixtures("default_sigint")
+def test_ctrl_c_stops_the_search_and_its_busy_workers(example):
+    ran = hosted(example, "world", INTERRUPTED_IN_A_WORKER)("--saga-workers=2", apart=True)
+
+    assert ran.result.ret == pytest.ExitCode.INTERRUPTED, ran.output
+    with pytest.raises(ProcessLookupError):
+        os.kill(int(ran.text("worker.txt")), 0)
 
 
 @pytest.mark.usefixtures("default_sigint")
