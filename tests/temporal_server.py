@@ -17,8 +17,8 @@ __all__ = ["development_server"]
 
 _START_TIMEOUT_S = 120
 
-# The server binds several ports that were free a moment earlier. If one is taken meanwhile, even by the server
-# itself, it exits, sometimes with a nil dereference that names no port. So every early exit is tried again.
+# The server binds several ports that were free a moment earlier. If one is taken meanwhile, even by the
+# server itself, it exits, sometimes with a nil dereference that names no port. So any early exit is retried.
 _START_ATTEMPTS = 3
 
 # Runs its arguments in a process group of their own, and kills the group when they end or when standard input
