@@ -195,6 +195,22 @@ def test_an_object_whose_id_is_known_is_no_orphan(example, handler):
     assert verdict(project_of(example, body, handler))[0] == []
 
 
+@pytest.mark.parametrize(
+    ("creation", "is_message"),
+    [
+        ("client.create_message('ada')", True),
+        ('send("POST", "gym.test/tickets/7/replies")', True),
+        ('send("POST", "gym.test/messages")', True),
+        ('send("POST", "gym.test/tickets/7/notes")', False),
+    ],
+)
+def test_what_the_audit_takes_for_irreversible_need_not_be_deleted(example, creation, is_message):
+    test = TEST.replace('"https://gym.test/lockers"', "requests_mock.ANY")  # every POST creates something
+    project = example({"app": f"{HEAD}    {creation}\n    {CLEAN}\n", "test_app": test})
+
+    assert verdict(project) == (([], ["orphan"]) if is_message else (["orphan"], []))
+
+
 def test_a_log_record_without_the_id_does_not_excuse_an_orphan(example):
     assert verdict(project_of(example, RENT, "logging.error('no key')"))[0] == ["orphan"]
 

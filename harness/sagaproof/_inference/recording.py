@@ -18,7 +18,7 @@ from sagaproof._model.plan import Injection
 from sagaproof._model.point import Point
 from sagaproof._wire.messages import Request, Response
 from sagaproof._wire.normalize import plain
-from sagaproof._words import is_notification, is_repeatable
+from sagaproof._words import is_about_messages, is_message, is_notification, is_repeatable
 
 REJECTION: Final = "422"
 OUTAGE: Final = "503"
@@ -112,6 +112,12 @@ class Call:
     def is_notification(self) -> bool:
         """Whether the call probably sends a message to a person."""
         return self.is_write and not self.is_update and is_notification(" ".join(self.endpoint))
+
+    @property
+    def is_message(self) -> bool:
+        """Whether it probably sends what cannot be recalled, like `client.reply()` or `POST /replies`."""
+        creates_one = self.is_write and not self.is_update and is_about_messages(" ".join(self.endpoint))
+        return creates_one or is_message(self.path)
 
     @property
     def failure(self) -> str:

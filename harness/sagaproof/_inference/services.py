@@ -15,7 +15,7 @@ from sagaproof._inference.write_watcher import is_plain_read
 from sagaproof._intercept.failures.evidence import OF_SUITE
 from sagaproof._intercept.function_calls import evidence_for
 from sagaproof._wire.messages import AWS
-from sagaproof._words import is_about_messages, is_alert, is_idempotency_key, is_message, is_undo
+from sagaproof._words import is_about_messages, is_alert, is_idempotency_key, is_undo
 
 _AWS_UPSERT: Final = re.compile(r"s3\.(Put|Copy)\w+|dynamodb\.PutItem|[\w-]+\.Delete\w+")
 
@@ -149,7 +149,7 @@ def _why_no_pivot(call: Call, recording: Recording) -> str:
 def _guess_pivot(call: Call, write: WriteGuess, *, is_last: bool) -> None:
     if call.is_update:
         write.comment = 'an update, and no undo was seen; add undo= or effect="irreversible" if one applies'
-    elif is_about_messages(" ".join(call.endpoint)) or is_message(call.path):
+    elif call.is_message:
         write.options["effect"] = "irreversible"
         write.comment = "a message cannot be undone"
     elif is_last:

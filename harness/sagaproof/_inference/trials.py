@@ -46,7 +46,6 @@ from sagaproof._wire.declarations import ObservedService, Write
 from sagaproof._wire.endpoints import endpoints_of
 from sagaproof._wire.messages import header
 from sagaproof._wire.normalize import leaves
-from sagaproof._words import is_message
 
 
 class TrialBuilder:
@@ -188,7 +187,7 @@ class TrialBuilder:
             nouns=frozenset(nouns_of(request.route)),
             ids=frozenset(targets_of(request) if kind is Kind.REMOVAL else created_ids(request)),
             sent=text_of({**request.fields, "": request.path}),
-            is_message=request.is_notification or is_message(request.path),
+            is_message=request.is_notification or request.is_message,
             is_guess=is_mere_guess(request),
             is_deferred=request.is_deferred,
             why_nothing_new=why_nothing_new(request) if kind is Kind.CREATION else "",
