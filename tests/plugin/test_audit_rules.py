@@ -211,6 +211,30 @@ def test_what_the_audit_takes_for_irreversible_need_not_be_deleted(example, crea
     assert verdict(project) == (([], ["orphan"]) if is_message else (["orphan"], []))
 
 
+def test_a_reply_that_is_sent_again_after_a_failed_read_is_a_problem(example):
+    body = """
+        try: has_replied = send("GET", "gym.test/replies")
+        except OSError:
+            logging.exception("no replies")
+            has_replied = False
+        if not has_replied: send("POST", "gym.test/replies")
+        send("PUT", "doors.test/keys/ada")
+    """
+    test = TEST.replace("gym.test/lockers", "gym.test/replies").replace("/members", "/replies")
+    app = HEAD + textwrap.indent(textwrap.dedent(body), "    ")
+
+    assert verdict(example({"app": app, "test_app": test}))[0] == ["failed-read"]
+
+
+def test_a_notification_about_a_reply_is_optional(example):
+    body = """
+        send("POST", "gym.test/replies")
+        try: send("POST", "gym.test/sms")
+        except OSError: pass
+    """
+    assert verdict(project_of(example, body)) == ([], ["false-success"])
+
+
 def test_a_log_record_without_the_id_does_not_excuse_an_orphan(example):
     assert verdict(project_of(example, RENT, "logging.error('no key')"))[0] == ["orphan"]
 

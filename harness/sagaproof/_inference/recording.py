@@ -114,7 +114,7 @@ class Call:
         return self.is_write and not self.is_update and is_notification(" ".join(self.endpoint))
 
     @property
-    def is_message(self) -> bool:
+    def is_named_irreversible(self) -> bool:
         """Whether it probably sends what cannot be recalled, like `client.reply()` or `POST /replies`."""
         creates_one = self.is_write and not self.is_update and is_about_messages(" ".join(self.endpoint))
         return creates_one or is_message(self.path)

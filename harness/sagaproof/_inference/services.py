@@ -149,7 +149,7 @@ def _why_no_pivot(call: Call, recording: Recording) -> str:
 def _guess_pivot(call: Call, write: WriteGuess, *, is_last: bool) -> None:
     if call.is_update:
         write.comment = 'an update, and no undo was seen; add undo= or effect="irreversible" if one applies'
-    elif call.is_message:
+    elif call.is_named_irreversible:
         write.options["effect"] = "irreversible"
         write.comment = "a message cannot be undone"
     elif is_last:

@@ -46,6 +46,7 @@ from sagaproof._wire.declarations import ObservedService, Write
 from sagaproof._wire.endpoints import endpoints_of
 from sagaproof._wire.messages import header
 from sagaproof._wire.normalize import leaves
+from sagaproof._words import is_message
 
 
 class TrialBuilder:
@@ -187,7 +188,8 @@ class TrialBuilder:
             nouns=frozenset(nouns_of(request.route)),
             ids=frozenset(targets_of(request) if kind is Kind.REMOVAL else created_ids(request)),
             sent=text_of({**request.fields, "": request.path}),
-            is_message=request.is_notification or request.is_message,
+            is_message=request.is_notification or is_message(request.path),
+            is_named_irreversible=request.is_named_irreversible,
             is_guess=is_mere_guess(request),
             is_deferred=request.is_deferred,
             why_nothing_new=why_nothing_new(request) if kind is Kind.CREATION else "",

@@ -93,7 +93,7 @@ def _is_looked_up(step: Step, trial: Trial) -> bool:
 
 
 def _why_no_orphan(step: Step, trial: Trial) -> str:
-    if step.is_message:
+    if step.is_message or step.is_named_irreversible:
         return "it is named like a message, which is irreversible"
     if trial.error_path:
         return f"{trial.error_path[0].name} may deal with it"

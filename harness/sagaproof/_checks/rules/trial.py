@@ -49,6 +49,7 @@ class Step:
         sent: The values of its request, or of the rows that a commit stores.
         deleted: The values of the rows that a commit deletes.
         is_message: Whether it is named like a message to a person or a queue.
+        is_named_irreversible: Whether the audit takes it for a pivot by its name, like `POST /replies`.
         is_guess: Whether nothing but a guess says that it writes to another system.
         is_deferred: Whether a task that the action has enqueued makes it, and so a worker in production.
         why_nothing_new: Why a mocked creation may leave no new object, by the source of the real function.
@@ -69,6 +70,7 @@ class Step:
     sent: str = ""
     deleted: str = ""
     is_message: bool = False
+    is_named_irreversible: bool = False
     is_guess: bool = False
     is_deferred: bool = False
     why_nothing_new: str = ""
