@@ -5,7 +5,6 @@ from __future__ import annotations
 import gc
 import os
 import signal
-import sys
 from collections.abc import Generator, Iterator
 from pathlib import Path
 
@@ -13,7 +12,7 @@ import freezegun
 import pytest
 from _pytest.pytester import SysModulesSnapshot
 from hypothesis import given, settings, strategies
-from tests import durations, messages, slow, soak_record
+from tests import durations, messages, nested_sessions, slow, soak_record
 
 WANT = "needs "
 SCHEDULE = durations.Schedule.of("soak" if os.environ.get("SAGAPROOF_SEED") else "ci")
@@ -93,24 +92,7 @@ def pytest_runtest_protocol(
 
 pytest_runtest_call = messages.pytest_runtest_call
 
-
-restore_modules = SysModulesSnapshot.restore
-
-
-def restore_modules_and_packages(snapshot: SysModulesSnapshot) -> None:
-    """Unload what a nested session has imported, as pytester does, and also take it out of our packages.
-
-    Otherwise a later `from package import module` would get the old one, and mix the classes of two imports.
-    """
-    own = {name: one for name, one in sys.modules.items() if name.startswith("sagaproof")}
-    restore_modules(snapshot)
-    for name in own.keys() - sys.modules.keys():
-        package, _, attribute = name.rpartition(".")
-        if package in sys.modules and vars(sys.modules[package]).get(attribute) is own[name]:
-            delattr(sys.modules[package], attribute)
-
-
-SysModulesSnapshot.restore = restore_modules_and_packages
+SysModulesSnapshot.restore = nested_sessions.unload_only_the_project
 
 
 @pytest.fixture

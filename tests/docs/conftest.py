@@ -17,16 +17,6 @@ from typing import Any, NamedTuple
 
 import pytest
 
-# Nested runs in this process find these loaded, instead of loading them anew each time.
-import sagaproof._cli.main
-import sagaproof._plugin.session
-import sagaproof._report.files
-import sagaproof.saga
-
-# pytester unloads the modules that a test has imported, but this lazy facade would keep their classes.
-for _name in sagaproof.saga.__all__:
-    getattr(sagaproof.saga, _name)
-
 REPO = Path(__file__).parents[2]
 INI = "[pytest]\nfilterwarnings = error\n"
 WIDTH = 100

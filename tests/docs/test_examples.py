@@ -8,7 +8,6 @@ from contextlib import redirect_stdout
 from pathlib import Path
 
 import pytest
-import sqlalchemy  # noqa: F401  # its compiled modules fail if pytester unloads it between two guides
 from tests.messages import assert_any_message
 from tests.rest.support import serving
 from tests.snapshot import require_kept

@@ -13,12 +13,6 @@ from typing import Self
 import pytest
 from tests.messages import assert_any_message, assert_message
 
-# Nested runs in this process find these loaded, instead of loading them anew each time.
-import sagaproof._cli.main
-import sagaproof._plugin.session
-import sagaproof._report.files
-import sagaproof._search.parallel.fork_pool  # noqa: F401
-
 INI = "[pytest]\nfilterwarnings = error\n"
 
 SHOP = '''

@@ -4,8 +4,6 @@ import re
 
 from tests.messages import assert_any_message, assert_message
 
-import sagaproof._api.agent_machine  # noqa: F401  # a nested run would unload half of Hypothesis afterwards
-
 AGENT = """
     from hypothesis import settings
     from sagaproof import AgentMachine, Script, ToolCall, explore

@@ -2,10 +2,6 @@
 
 import textwrap
 
-# Runs in this process would otherwise import these anew each time.
-import django.test  # noqa: F401
-import fastapi.testclient  # noqa: F401
-import flask.testing  # noqa: F401
 import pytest
 
 APP = """

@@ -1,7 +1,6 @@
 """The audit fails a mocked wrapper as the other tests show, and so do its replay and its other workers."""
 
 import pytest
-import responses  # noqa: F401  # nested runs find it loaded
 from tests.plugin.audited import AUDIT, printed_command
 
 CRM = """

@@ -1,7 +1,5 @@
 """A machine and a replay print the same warnings and gaps as an explored test."""
 
-import sagaproof._api.agent_machine  # noqa: F401  # a nested run would unload half of Hypothesis afterwards
-
 MACHINE = """
     import httpx
     from hypothesis import settings

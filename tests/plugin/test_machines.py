@@ -11,7 +11,6 @@ from typing import Any
 import pytest
 from tests.messages import assert_message
 
-import sagaproof._api.agent_machine  # noqa: F401  # a nested run would unload half of Hypothesis afterwards
 from sagaproof._cli.main import main
 from sagaproof._report.json_file import from_json
 

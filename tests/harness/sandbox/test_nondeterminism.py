@@ -12,7 +12,6 @@ from collections.abc import Callable
 from importlib import import_module
 from pathlib import Path
 from typing import Any
-from unittest import mock
 
 import pytest
 from tests.messages import assert_message
@@ -99,12 +98,12 @@ def test_a_generator_of_numpy_is_noticed(tmp_path, monkeypatch, is_imported_in_t
     (tmp_path / "numpy" / "random.py").write_text("class Generator(list): ...\nrand = Generator().copy\n")
     monkeypatch.syspath_prepend(tmp_path)
 
-    with mock.patch.dict(sys.modules):
-        for name in ("numpy", "numpy.random"):
-            sys.modules.pop(name, None)
-        if not is_imported_in_the_run:
-            import_module("numpy.random")
-        (note,) = noticed(lambda: import_module("numpy.random").rand())
+    for name in ("numpy", "numpy.random"):
+        monkeypatch.setitem(sys.modules, name, None)  # so that the made-up module is removed afterwards
+        del sys.modules[name]
+    if not is_imported_in_the_run:
+        import_module("numpy.random")
+    (note,) = noticed(lambda: import_module("numpy.random").rand())
 
     assert_message(note, "numpy.random", f"{__file__}:")
     assert sys.getprofile() is None
