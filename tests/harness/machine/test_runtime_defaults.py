@@ -42,6 +42,15 @@ def test_it_passes_a_default_machine(recover, seeded):
     assert (result["level"], result["unchecked"]) == ("strict", {})
 
 
+@pytest.mark.parametrize("crash", ["journal.append.3=crash-before", "mail.send.1=crash-before"])
+def test_a_failed_lookup_is_not_the_cause_of_a_case_if_the_call_then_succeeds(crash):
+    """It makes no difference whether the call had already succeeded in the process that crashed."""
+    attributes = {"agent": start, "recover": resume, "set_up": set_up, "tools": {"reply": {}}}
+    machine = type("Support", (AgentMachine,), attributes)
+    script = Script("gives up after the reply", (REPLY,), give_up_after=1)
+    machine.replay(script, f"{crash},mail.lookup.1@1=503/all", level="strict")
+
+
 @pytest.mark.parametrize(
     "options", [{"faults": 1}, pytest.param({}, marks=pytest.mark.soak)], ids=["singles", "pairs"]
 )

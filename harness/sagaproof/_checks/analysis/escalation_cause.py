@@ -67,11 +67,16 @@ def _is_moot(history: History, read: Arrival, began: int) -> bool:
 
 def _recovered_without(history: History, read: Arrival, began: int) -> bool:
     """Return whether a read failed after a restart, as a lookup may, and a write succeeded afterwards."""
-    return read.called.point.restart > 0 and any(
-        call.phase is Phase.FORWARD
-        and call.operation.writes
-        and read.told_position < call.arrivals[-1].position <= call.answered < began
-        for call in history.calls
+    if read.called.point.restart == 0:
+        return False
+    writes = (call for call in history.calls if call.phase is Phase.FORWARD and call.operation.writes)
+    # Each attempt counts, since recovery may repeat a write that had already succeeded before the crash.
+    return any(
+        attempt.told is not None
+        and attempt.told.ok
+        and read.told_position < attempt.position < attempt.told_position < began
+        for call in writes
+        for attempt in call.arrivals
     )
 
 
