@@ -24,6 +24,8 @@ from sagaproof._checks.mistakes import Mistake
 from sagaproof._checks.protocol import Verdict
 from sagaproof._model.cached import cached
 from sagaproof._model.claim import LOST_MESSAGE, Claim
+from sagaproof._model.diff import changed_fields
+from sagaproof._model.effect import Effect
 from sagaproof._model.event import HandlerReturned, Notified, Redelivered, Sent, Woke
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
@@ -371,16 +373,28 @@ class _Diagnosis:
 
     def _restored_no_op(self) -> Cause | None:
         """Find the restore of an update that changed nothing, which has replaced another writer's value."""
-        history = self._history
-        foreign_rows = {(one.system, one.change.table, one.change.key) for _, one in history.index.outside}
         for fate in (*self._fates.left, *self._fates.traces):
             effect = fate.effect
-            rows = {(effect.system, change.table, change.key) for change in effect.changes}
-            call = history.calls[effect.call]
+            call = self._history.calls[effect.call]
             is_restore = call.phase is Phase.UNDO and call.operation.restores is not None
-            if is_restore and effect.undoes is None and rows & foreign_rows:
+            if is_restore and effect.undoes is None and self._follows_another_writer(call, effect):
                 return self._cause(Mistake.OVERWRITTEN_UPDATE, call)
         return None
+
+    def _follows_another_writer(self, restore: Call, effect: Effect) -> bool:
+        """Return whether another writer has changed a restored field between the step and its restore."""
+        history = self._history
+        step = None if restore.undoes is None else restore.undoes.call
+        since = 0 if step is None else history.calls[step].started
+        for position, wrote in history.index.outside:
+            if wrote.system != effect.system or not since < position < history.applied_at[effect.id]:
+                continue
+            table = history.tables[wrote.system, wrote.change.table]
+            for change in effect.changes:
+                is_same_row = (change.table, change.key) == (wrote.change.table, wrote.change.key)
+                if is_same_row and changed_fields(table, change) & changed_fields(table, wrote.change):
+                    return True
+        return False
 
     def _restored_oldest_first(self) -> Cause | None:
         """Find a field that was written twice, restored to its first value, and then written again.

@@ -65,7 +65,9 @@ def test_restoring_an_update_that_changed_nothing_does_not_disturb_the_order():
 
 
 def turn_of(word, call_id):
-    """A credit, an update to a status, or another writer's update if the word is `other:STATUS`."""
+    """A credit, an update to a status, or another writer's update: `other:STATUS` or `assigned`."""
+    if word == "assigned":
+        return OtherWrite("crm.assign_ticket", {"ticket_id": "9104", "assignee": "cus_7"})
     if word == "credit":
         return ToolCall("issue_credit", {"customer": "cus_7", "amount": 250000}, call_id)
     if word.startswith("other:"):
@@ -103,6 +105,22 @@ def test_values_that_recur_do_not_disturb_the_order(words):
 def test_restoring_a_no_op_over_the_value_of_another_writer_is_an_overwritten_update(words):
     with pytest.raises(Found, match="overwritten-update"):
         machine_of("credit-ticket-reply", Careful).replay(given_up(words), "", level="basic")
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        "solved solved",
+        "solved assigned solved",
+        "solved solved assigned",
+        "other:pending solved solved",
+        "open other:pending other:open solved solved",
+    ],
+)
+def test_a_restore_that_replaces_only_the_sagas_own_value_is_no_overwritten_update(words):
+    with pytest.raises(Found, match=ORDER) as found:
+        machine_of("credit-ticket-reply", Careful, ORDER).replay(given_up(words), "", level="basic")
+    assert "overwritten-update" not in str(found.value)
 
 
 def test_updates_that_are_restored_in_order_are_not_blamed_for_a_mail_that_stays():
