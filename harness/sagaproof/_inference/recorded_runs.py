@@ -43,6 +43,7 @@ from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Phase, Point
 from sagaproof._model.script import OPAQUE
+from sagaproof._model.updates.judge import judged
 from sagaproof._run.runner import Runner
 from sagaproof._sandbox.asyncio_compat import require_asyncio_loop, running_loop
 from sagaproof._search.consequences import first_attempt
@@ -147,7 +148,7 @@ class RecordedRuns:
         self._services.form = form
         try:
             if fails_the_rest:
-                history = self._runner.run_live(_RejectsAfterFault(self._world), plan)
+                history = judged(self._runner.run_live(_RejectsAfterFault(self._world), plan), None)
             else:
                 history = self._runner.run(OPAQUE, plan)
         except SagaproofError as error:

@@ -482,6 +482,7 @@ class Gate:
             activity,
             callers=callers,
             resembles=logical.resembles,
+            sets=delivery.sets,
         )
         # A live run chooses its fault by the event, so that has to be built first.
         if fault is None and self._adds_fault(point, called):

@@ -240,7 +240,7 @@ class LogicalCalls:
                 if self._is_retry(alike, operation, delivery, world):
                     logical = alike
                     break
-                resembles += (alike.index,)
+                resembles += (alike.n,)
         if logical is None:
             logical = self._new(operation, delivery, world)
             logical.resembles = resembles
@@ -267,6 +267,10 @@ class LogicalCalls:
     def is_open(self, operation: Operation, args: Record) -> bool:
         """Return whether the caller has not seen a call with these arguments succeed."""
         return any(call.args == args for call in self._open.get(operation.full, ()))
+
+    def latest(self, operation: Operation) -> int:
+        """Return the index of the latest call of an operation."""
+        return next(call.index for call in reversed(self.all) if call.operation == operation.full)
 
     def forget_unlogged(self, log: Iterable[Event]) -> None:
         """Take back an attempt that an exception kept out of the log, however far `identify` had got."""

@@ -23,6 +23,7 @@ from sagaproof._model.history import History
 from sagaproof._model.notice import Notice, note
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import Script
+from sagaproof._model.updates.judge import judged
 from sagaproof._problems.cause import Cause
 from sagaproof._run.agent import MissingField
 from sagaproof._run.unmodelled import UnmodelledRequests
@@ -329,6 +330,7 @@ class Session:
                 return self.trials.of(script, history.plan).history
             self._fault_free_run(script)
         if not history.plan:
+            history = judged(history, None)
             history.twin = history
             return history
         return self.trials.runner.compared(history, self._fault_free_run(script))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Mapping
 from typing import Any, NamedTuple
 
+from sagaproof._model.changes import is_gone
 from sagaproof._model.effect import Change, Effect, Record
 from sagaproof._model.event import Applied, Event, Wrote
 from sagaproof._model.operation import EffectClass, TableInfo
@@ -75,6 +76,11 @@ def _apply(rows: dict[tuple[str, str, str], _Row], effect: Effect, change: Chang
     row = rows.get(at)
     if row is None:
         row = rows[at] = _Row(change.before)
+    elif row.before and row.after and change.before:
+        # The row of a mock has only the fields that requests have named so far.
+        row.before = {name: old for name, old in change.before.items() if name not in row.after} | {
+            **row.before
+        }
     row.after = change.after
     row.effect = effect.id
     if effect.cls is EffectClass.CONVERGENT:
@@ -118,11 +124,6 @@ def _compare(info: TableInfo, key: str, row: _Row) -> Iterable[Difference]:
         return
     for field in sorted(_changed(before, after) - row.excused - info.volatile):
         yield Difference(info.system, info.name, key, field, before.get(field), after.get(field), row.effect)
-
-
-def is_gone(info: TableInfo, row: Record | None) -> bool:
-    """Whether there is no row, or the service itself treats it as not there."""
-    return row is None or any(row.get(field) in values for field, values in info.gone)
 
 
 def failure_statuses(row: Record | None) -> set[str]:

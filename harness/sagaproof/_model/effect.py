@@ -34,14 +34,16 @@ class Change(NamedTuple):
 class Binding(NamedTuple):
     """The target of an undo: a logical call, and its effect if it had one.
 
-    `certain` is False if the target was inferred from the written values. `is_rollback` says that the call
-    compensates, although the fault-free run undoes the same step.
+    `certain` is False if the target was inferred from the written values. `is_rollback` says that a restore
+    follows a failure, unlike the release of a lock. `others` are the calls that it takes back too, or that it
+    may be meant for because they have replaced the same value.
     """
 
     call: int | None
     effect: int | None
     certain: bool = True
     is_rollback: bool = False
+    others: tuple[int, ...] = ()
 
 
 class Effect(NamedTuple):

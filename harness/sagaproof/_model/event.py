@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Any, Literal, NamedTuple, TypeAlias
 
+from sagaproof._model.changes import FieldChange
 from sagaproof._model.claim import Claim, Ending, ErrorLink
 from sagaproof._model.effect import Binding, Change, Effect, Record
 from sagaproof._model.point import Phase, Point
@@ -35,7 +36,10 @@ class Called(NamedTuple):
 
     `callers` continues the `site` with the lines further out in the user's code, for reports only.
 
-    `resembles` has the unconfirmed calls with the same arguments that this call does not retry.
+    `resembles` has the `n` of each unconfirmed call with the same arguments that this call does not retry.
+
+    `sets` has the values that an update or a commit asks for. In the phase `undo`, one without `undoes` is a
+    mark (see `updates/judge.py`).
     """
 
     at: float
@@ -57,6 +61,7 @@ class Called(NamedTuple):
     retried_commit: int | None = None
     callers: tuple[str, ...] = ()
     resembles: tuple[int, ...] = ()
+    sets: tuple[FieldChange, ...] = ()
 
     @property
     def is_keyed_by_activity(self) -> bool:
@@ -69,12 +74,16 @@ class Called(NamedTuple):
 
 
 class Applied(NamedTuple):
-    """An effect was committed: `late` after its caller got a response, or `again` by a duplicate."""
+    """An effect was committed: `late` after its caller got a response, or `again` by a duplicate.
+
+    For an update, `takes_back` has the ids of the effects of which nothing is left after it.
+    """
 
     at: float
     effect: Effect
     late: bool
     again: bool
+    takes_back: tuple[int, ...] = ()
 
 
 class Rejected(NamedTuple):

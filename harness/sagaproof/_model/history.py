@@ -13,6 +13,7 @@ from collections.abc import Hashable, Iterator, Mapping
 from typing import Any
 
 from sagaproof._model.cached import cached
+from sagaproof._model.changes import Field, FieldWrite, field_changes
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.diff import Difference, changed_fields, differences
 from sagaproof._model.effect import Effect
@@ -300,7 +301,7 @@ class History:
 
     @cached
     def _reversals(self) -> Reversals:
-        return Reversals(self.effects, self.operations, self.tables)
+        return Reversals(self.effects, self.operations, self.tables, self.index.taken_back)
 
     @cached
     def undone_by(self) -> dict[int, list[Effect]]:
@@ -342,25 +343,11 @@ class History:
             if effect.cls < EffectClass.REVERSIBLE or effect.environment:
                 continue
             # A mail has been sent even if its row is gone.
-            if effect.cls is EffectClass.IRREVERSIBLE or (
-                self._traces.shows(effect) and not self._was_back(effect)
-            ):
+            if effect.cls is EffectClass.IRREVERSIBLE or self._traces.shows(effect):
                 remaining.append(effect)
         if len(remaining) < 2:
             return remaining
         return [effect for effect in remaining if not self._is_superseded(effect, remaining)]
-
-    def _was_back(self, effect: Effect) -> bool:
-        """Return whether the restore of an update found the old value in place, and so had no effect."""
-        if not self.operations[effect.full].is_update:
-            return False
-        for call in self.calls[effect.call + 1 :]:
-            is_restore = (
-                call.operation.is_update and call.undoes is not None and call.undoes.call == effect.call
-            )
-            if is_restore and call.started > self.applied_at[effect.id] and not call.effects:
-                return call.ok and call.arrivals[-1].called.fault is None
-        return False
 
     def _is_superseded(self, effect: Effect, remaining: list[Effect]) -> bool:
         """Return whether all that remains of a vendor's effect goes away with the compensation of another."""
@@ -368,6 +355,17 @@ class History:
             return False
         owner = self._traces.owner_of(effect, remaining)
         return owner is not None and owner.operation != effect.operation
+
+    @cached
+    def field_writes(self) -> dict[Field, list[FieldWrite]]:
+        """The record of changes: the writes to each field since the first call, oldest first."""
+        rows = [(at, None, wrote.system, wrote.change) for at, wrote in self.index.outside]
+        writes: dict[Field, list[FieldWrite]] = {}
+        own = [(self.applied_at[one.id], one, one.system, row) for one in self.effects for row in one.changes]
+        for position, effect, system, row in sorted([*rows, *own], key=lambda write: write[0]):
+            for change in field_changes(self.tables[system, row.table], row):
+                writes.setdefault(change.field, []).append(FieldWrite(position, effect, change))
+        return writes
 
     @cached
     def differences(self) -> list[Difference]:
@@ -385,6 +383,11 @@ class History:
     @cached
     def _traces(self) -> Traces:
         return Traces(self.differences, self.operations, self.tables)
+
+    def is_late(self, effect: Effect) -> bool:
+        """Return whether an effect was applied after its caller had got a response."""
+        applied = self.events[self.applied_at[effect.id]]
+        return isinstance(applied, Applied) and applied.late
 
     def is_hollow(self, effect: Effect) -> bool:
         """Return whether an effect changed only volatile fields, completed a batch or repeated an update."""
@@ -537,7 +540,11 @@ class History:
     def is_routine(self, undo: Call) -> bool:
         """Return whether an undo takes back a step that is temporary in the fault-free run too."""
         binding = undo.undoes
-        if undo.operation.full not in self.routine or binding is None or binding.is_rollback:
+        if binding is None:
+            return False
+        if undo.sets_fields:
+            return not binding.is_rollback
+        if undo.operation.full not in self.routine:
             return False
         if binding.call is None:
             return True
@@ -554,8 +561,8 @@ class History:
     def undo_calls(self) -> list[Call]:
         """The compensating calls, in the order of their first attempts.
 
-        This omits commits, `routine` calls, the closing of an escalation, the undo of an undo, and an undo
-        that an agent's model requests as a step.
+        This omits commits, marks, `routine` calls, the closing of an escalation, the undo of an undo, and an
+        undo that an agent's model requests as a step.
         """
         return [
             call
@@ -563,8 +570,19 @@ class History:
             if call.arrivals[0].called.phase is Phase.UNDO and self._compensates(call)
         ]
 
+    @cached
+    def compensations(self) -> list[Call]:
+        """The `undo_calls` and the commits that restore rows, in the order of their first attempts."""
+        commits = [call for call in self.calls if call.operation.is_commit and call.undoes is not None]
+        restores = [commit for commit in commits if not self.is_routine(commit)]
+        return (
+            sorted([*self.undo_calls, *restores], key=lambda call: call.index)
+            if restores
+            else self.undo_calls
+        )
+
     def _compensates(self, undo: Call) -> bool:
-        if undo.operation.is_commit or self.is_routine(undo) or self._redoes(undo):
+        if undo.operation.is_commit or undo.is_mark or self.is_routine(undo) or self._redoes(undo):
             return False
         if undo.undoes is None or undo.undoes.call is None:
             return True
@@ -676,8 +694,8 @@ class History:
         # A call may name an id before the call that counts as its creation, and that one may fail here.
         fault_free = self.twin or self
         own = self.created - fault_free.created
-        # In an observed service, the first update of an older object looks like its creation. The
-        # fault-free run can name such an object without having created it.
+        # In an observed service, an upsert of an older object looks like its creation. The fault-free run can
+        # name such an object without having created it.
         usual = fault_free._arguments  # noqa: SLF001
         return fault_free.created | {name for name in own if mask(usual, frozenset({name})) == usual}
 

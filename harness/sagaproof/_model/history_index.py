@@ -68,6 +68,16 @@ class Call:
         return self.first.undoes
 
     @property
+    def sets_fields(self) -> bool:
+        """Whether it is judged by its values. An update that undoes a creation is bound by its id instead."""
+        return self.operation.is_commit or (self.operation.is_update and not self.operation.alias_of)
+
+    @property
+    def is_mark(self) -> bool:
+        """Whether it reacts to a failure with a value that restores nothing, such as `failed`."""
+        return self.first.phase is Phase.UNDO and self.first.undoes is None
+
+    @property
     def ok(self) -> bool:
         """Whether its caller ever saw a success."""
         return self.answered >= 0
@@ -91,10 +101,21 @@ class Index:
 
     `ended_at` is the position at which the saga ended, or the number of events. `failed` counts the attempts
     without success, and `restarts` the restarts before the end. `outside` holds the concurrent writes after
-    the first call, with their positions.
+    the first call, with their positions. `taken_back` has the restore after which nothing is left of an
+    update, by the id of that update.
     """
 
-    __slots__ = ("applied_at", "broke", "calls", "effects", "ended_at", "failed", "outside", "restarts")
+    __slots__ = (
+        "applied_at",
+        "broke",
+        "calls",
+        "effects",
+        "ended_at",
+        "failed",
+        "outside",
+        "restarts",
+        "taken_back",
+    )
 
     def __init__(self, events: Sequence[Event], operations: Mapping[str, Operation]) -> None:
         self.calls: list[Call] = []
@@ -102,6 +123,7 @@ class Index:
         self.applied_at: list[int] = []
         self.broke: list[InvariantFailed] = []
         self.outside: list[tuple[int, Wrote]] = []
+        self.taken_back: dict[int, Effect] = {}
         self.ended_at = len(events)
         self.restarts = 0
         failed = 0
@@ -111,7 +133,7 @@ class Index:
             if type(event) is Called:
                 # Calls are numbered in the order of their first attempts.
                 if event.call == len(calls):
-                    calls.append(Call(event.call, operations[event.point.operation]))
+                    calls.append(Call(event.call, self._operation_of(event, operations)))
                 calls[event.call].arrivals.append(Arrival(position, event))
                 failed += 1  # until it succeeds, since an attempt may get no response at all
             elif type(event) is Responded:
@@ -122,11 +144,22 @@ class Index:
                 calls[effect.call].effects.append(effect)
                 self.effects.append(effect)
                 self.applied_at.append(position)
+                for update in event.takes_back:
+                    self.taken_back[update] = effect
             elif type(event) is not Wrote:
                 self._add_rare(event, position)
             elif calls:  # a write before the first call is part of the set-up
                 self.outside.append((position, event))
         self.failed = failed
+
+    def _operation_of(self, called: Called, operations: Mapping[str, Operation]) -> Operation:
+        """Return the operation of a call. An alias counts only where it is the undo of another operation."""
+        operation = operations[called.point.operation]
+        if not operation.alias_of:
+            return operation
+        target = None if called.undoes is None else called.undoes.call
+        is_update = target is None or self.calls[target].operation.is_update
+        return operations[operation.alias_of] if is_update else operation
 
     def _add_rare(self, event: Event, position: int) -> None:
         """Index the rare kinds of event."""

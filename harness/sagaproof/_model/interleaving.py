@@ -157,14 +157,19 @@ class _Numbering:
             effect = event.effect
             new = self._effects[effect.id] = len(self._effects)
             call, undoes = self.calls[effect.call], self._effects.get(effect.undoes)
-            return event._replace(effect=effect._replace(id=new, call=call, undoes=undoes))
+            takes_back = tuple(self._effects[one] for one in event.takes_back)
+            return event._replace(
+                effect=effect._replace(id=new, call=call, undoes=undoes), takes_back=takes_back
+            )
         if isinstance(event, _OF_A_CALL):
             return event._replace(call=self.calls[event.call])
         return Ended(event.at, self._ending(event.ending)) if isinstance(event, Finished) else event
 
     def _binding(self, undoes: Binding | None) -> Binding | None:
         return undoes and undoes._replace(
-            call=self.calls.get(undoes.call), effect=self._effects.get(undoes.effect)
+            call=self.calls.get(undoes.call),
+            effect=self._effects.get(undoes.effect),
+            others=tuple(self.calls[other] for other in undoes.others),
         )
 
     def _ending(self, ending: Ending) -> Ending:

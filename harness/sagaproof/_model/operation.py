@@ -84,7 +84,8 @@ class Operation:
     the resource that this operation deletes, each with the parameter that names the resource. `vendor` is
     set for the operations of a dialect. If its compensation takes several calls, `undo_parts` has their
     operations. `batch` is set if the service can refuse single entries of a request. If the name has a
-    credential in it, reports use `shown_name`.
+    credential in it, reports use `shown_name`. An update of a mock has a second name in plans, such as
+    `undo_set_status`, which is an `alias_of` the first.
     """
 
     system: str
@@ -106,6 +107,7 @@ class Operation:
     undo_parts: tuple[str, ...] = ()
     batch: Batch | None = None
     shown_name: str = ""
+    alias_of: str = ""
     full: str = field(init=False, default="")
 
     def __post_init__(self) -> None:

@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TypeAlias
 
-from sagaproof._model.diff import is_gone
+from sagaproof._model.changes import is_gone
 from sagaproof._model.effect import Effect, Record
 from sagaproof._model.event import Applied, Event, Wrote
 from sagaproof._model.fault import FORWARDED
-from sagaproof._model.operation import EffectClass, Operation, TableInfo
-from sagaproof._model.restores import is_partial_restore
+from sagaproof._model.operation import UPDATE, EffectClass, Operation, TableInfo
 from sagaproof._words import is_closed_status
 
 
@@ -68,20 +67,24 @@ def is_complete(effect: Effect, undos: Sequence[Effect], operations: Mapping[str
 
 
 class Reversals:
-    """The undos of each effect by id, and the rows that no longer count, with the id of their undo."""
+    """The undos of each effect by id, and the rows that no longer count, with the id of their undo.
+
+    `restores` has the restore after which nothing is left of an update, by the id of that update.
+    """
 
     def __init__(
         self,
         effects: Sequence[Effect],
         operations: Mapping[str, Operation],
         tables: Mapping[tuple[str, str], TableInfo],
+        restores: Mapping[int, Effect],
     ) -> None:
         self._effects = effects
         self._operations = operations
         self._tables = tables
         self.undone_by: dict[int, list[Effect]] = {}
         self.settled_rows: dict[RowKey, int] = {}
-        undos = self._whole_undos()
+        undos = [one for one in effects if one.undoes is not None and not self._is_restore(one)]
         for undo in undos:
             self.undone_by.setdefault(undo.undoes or 0, []).append(undo)
         for target, reversals in self.undone_by.items():
@@ -92,27 +95,18 @@ class Reversals:
             self._settle(deleted, undo)
             for effect in deleted:
                 self.undone_by.setdefault(effect.id, [undo])
+        for update, restore in restores.items():
+            self.undone_by.setdefault(update, [restore])
 
-    def _whole_undos(self) -> list[Effect]:
-        """The undos, except those that only begin a restore, such as by clearing a field."""
-        undos: list[Effect] = []
-        overwritten: set[int] = set()
-        for undo in self._effects:
-            if undo.undoes is None:
-                continue
-            if is_partial_restore(
-                undo, self._effects[undo.undoes], self._operations[undo.full], self._tables
-            ):
-                overwritten.update(one.id for one in undos if (one.full, one.ref) == (undo.full, undo.ref))
-                continue
-            if overwritten:  # a restore that starts over replaces its earlier attempt
-                undos = [one for one in undos if one.id not in overwritten or one.undoes != undo.undoes]
-            undos.append(undo)
-        return undos
+    def _is_restore(self, undo: Effect) -> bool:
+        operation = self._operations[undo.full]
+        return operation.is_update and not operation.alias_of
 
     def _settle(self, effects: Sequence[Effect], undo: Effect) -> None:
         for effect in effects:
-            for row in _added(effect):
+            rows = ((effect.system, change.table, change.key) for change in effect.changes)
+            # An update of a mock has no row but that of its object, which goes away with the resource.
+            for row in rows if UPDATE in self._operations[effect.full].traits else _added(effect):
                 self.settled_rows.setdefault(row, undo.id)
 
     def _is_balanced(self, entry: Effect, reversals: list[Effect]) -> bool:

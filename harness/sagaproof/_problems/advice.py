@@ -341,9 +341,11 @@ def _ineffective_compensation(
 ) -> Iterator[str]:
     if conduct.rollback_raised:
         yield "Fix the line that raises, so that the rollback gets as far as compensating {operations}."
-    elif operation.field_to_restore is not None:
+    elif operation.is_update:
         yield "Pass {operations} the id of the object, and the value that it had before the step."
         yield "Read that value only once, because a retry may find the new one."
+        yield """If the field is meant to end with another value, let that value name the failure, as "failed"
+            does, or list the step in {best_effort}[...] in {options}."""
     else:
         yield _GENERAL[_M.INEFFECTIVE_COMPENSATION]
 
@@ -357,7 +359,7 @@ def _unknown_outcome(operation: Operation, _operations: Operations, conduct: Con
     if conduct.released_marker:
         yield """Keep the marker while the outcome is unknown, or accept that the next request repeats the
             call with {delivery}{"{operations}": "at-least-once"} in {options}."""
-    elif operation.restores is not None:
+    elif operation.is_update:
         yield "Unless {operations} was rejected, restore its previous value."
     elif not takes_key(operation):
         yield "Without an idempotency key, a retry of {operations} could apply it twice."
@@ -405,7 +407,7 @@ def _missing_compensation(operation: Operation, operations: Operations, conduct:
         if other.system == operation.system and operation.name in other.undoes
     ]
     when, otherwise = _WHEN_TO_COMPENSATE[conduct.order], _WITHOUT_COMPENSATION[conduct.order]
-    if operation.restores is not None:
+    if operation.is_update:
         yield f"If {when}, restore the previous value of {OPERATIONS}."
     elif operation.is_assumed:
         yield f"If {when}, take {OPERATIONS} back, provided that the service can. Otherwise {otherwise}."

@@ -161,7 +161,9 @@ class Causes:
             rollback_raised=bool(history.rollback_error),
         )
         unless, has_amount = tuple(map(str, unless)), names_money(forward.first.args)
-        return Cause(str(mistake), operation.full, call.first.site, step, unless, conduct, has_amount)
+        # Baselines name a call by its address, which for the restore on a mock is `undo_set_status`.
+        address = call.first.point.operation
+        return Cause(str(mistake), address, call.first.site, step, unless, conduct, has_amount)
 
     def duplicate(self, call: Call, repeat: Repeat | None) -> Cause:
         """Return the mistake behind a repeated call, which depends on who repeated it."""

@@ -24,8 +24,6 @@ from sagaproof._checks.mistakes import Mistake
 from sagaproof._checks.protocol import Verdict
 from sagaproof._model.cached import cached
 from sagaproof._model.claim import LOST_MESSAGE, Claim
-from sagaproof._model.diff import changed_fields
-from sagaproof._model.effect import Effect
 from sagaproof._model.event import HandlerReturned, Notified, Redelivered, Sent, Woke
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
@@ -241,8 +239,7 @@ class _Diagnosis:
             self._applied_twice()
             or self._compensation_past_pivot()
             or self._unchecked_response()
-            or self._restored_no_op()
-            or self._restored_oldest_first()
+            or self._wrong_restore()
             or self._forward_after_rollback()
             or self._leftover()
             or self._false_success()
@@ -371,56 +368,12 @@ class _Diagnosis:
         unless = (Mistake.IGNORED_FAILURE, Mistake.AGENT_MISINFORMED)
         return None if call is None else self._cause(Mistake.UNCHECKED_RESPONSE, call, *unless)
 
-    def _restored_no_op(self) -> Cause | None:
-        """Find the restore of an update that changed nothing, which has replaced another writer's value."""
-        for fate in (*self._fates.left, *self._fates.traces):
-            effect = fate.effect
-            call = self._history.calls[effect.call]
-            is_restore = call.phase is Phase.UNDO and call.operation.restores is not None
-            if is_restore and effect.undoes is None and self._follows_another_writer(call, effect):
-                return self._cause(Mistake.OVERWRITTEN_UPDATE, call)
+    def _wrong_restore(self) -> Cause | None:
+        """Find a restore that has itself done damage. It explains whatever else its field shows."""
+        for fate in self._policy.refused((*self._fates.left, *self._fates.traces)):
+            if fate.reason in {Reason.OVERWROTE, Reason.RESTORED_TOO_EARLY}:
+                return self._look_up(STEPS, fate).showing(self._causes.left_behind(fate))
         return None
-
-    def _follows_another_writer(self, restore: Call, effect: Effect) -> bool:
-        """Return whether another writer has changed a restored field between the step and its restore."""
-        history = self._history
-        step = None if restore.undoes is None else restore.undoes.call
-        since = 0 if step is None else history.calls[step].started
-        for position, wrote in history.index.outside:
-            if wrote.system != effect.system or not since < position < history.applied_at[effect.id]:
-                continue
-            table = history.tables[wrote.system, wrote.change.table]
-            for change in effect.changes:
-                is_same_row = (change.table, change.key) == (wrote.change.table, wrote.change.key)
-                if is_same_row and changed_fields(table, change) & changed_fields(table, wrote.change):
-                    return True
-        return False
-
-    def _restored_oldest_first(self) -> Cause | None:
-        """Find a field that was written twice, restored to its first value, and then written again.
-
-        The second restore looks like a forward step, because it sets a value that the saga had set before.
-        """
-        calls = self._history.calls
-        for undo in self._history.undo_calls:
-            operation, target = undo.operation, None if undo.undoes is None else undo.undoes.call
-            if operation.restores is None or target is None:
-                continue
-            ref = operation.ref or ""
-            row = undo.first.args.get(ref)
-            same = [c for c in calls if c.operation is operation and c.first.args.get(ref) == row]
-            between = (c for c in same if target < c.index < undo.index and c.phase is Phase.FORWARD)
-            is_skipped = any(self._is_still_due(step, undo) for step in between)
-            written = [c.first.args for c in same if target <= c.index < undo.index]
-            is_written_again = any(c.index > undo.index and c.first.args in written for c in same)
-            if is_skipped and is_written_again:
-                return self._cause(Mistake.WRONG_ORDER, undo)
-        return None
-
-    def _is_still_due(self, step: Call, call: Call) -> bool:
-        """Return whether the saga saw a step succeed, and has not compensated it before a call."""
-        undos = self._history.undos_of.get(step.index, ())
-        return step.ok and all(undo.index > call.index for undo in undos)
 
     def _forward_after_rollback(self) -> Cause | None:
         history = self._history

@@ -237,6 +237,8 @@ STEPS: Final = (
     Row({_R.NOTHING_FAILED}, Case.has_raised_when_done, _M.FALSE_FAILURE, Case.cause),
 
     # The saga tried to compensate it.
+    Row({_R.RESTORED_TOO_EARLY}, _always, _M.WRONG_ORDER, Case.cause),
+    Row({_R.OVERWROTE}, _always, _M.OVERWRITTEN_UPDATE, Case.cause),
     *(row._replace(reasons={_R.UNDO_FAILED}, when=_if_reversible(row.when)) for row in FAILED_COMPENSATIONS),
     Row({_R.ARRIVED_LATE}, _if_reversible(), _M.LATE_EFFECT, Case.last_undo),
     Row({_R.UNDO_INCOMPLETE, _R.UNDO_INEFFECTIVE}, _if_reversible(), _M.INCOMPLETE_COMPENSATION, Case.cause,
@@ -276,6 +278,8 @@ COMMITS: Final = (
     Row(_ANY, Case.has_crashed_after_step, _M.FORGOTTEN_AFTER_CRASH, Case.step, (_M.ROWS_LEFT,)),
     Row(_ANY - {_R.NEVER_TRIED}, lambda case: case.fate.visibility is Visibility.RAISED,
         _M.MISSING_ESCALATION, Case.step, (_M.ROWS_LEFT,)),
+    # Restoring the rows would give back what the pivot has paid out.
+    Row(_ANY, lambda case: case.applied_pivot() is not None, _M.MISSING_ESCALATION, Case.applied_pivot),
     Row(_ANY, _always, _M.ROWS_LEFT, Case.step),
 )
 # fmt: on
@@ -291,6 +295,8 @@ def cause_in(rows: tuple[Row, ...], case: Case, causes: Causes) -> Cause:
         return causes.duplicate(call, fate.repeat)
     unless = [*row.unless, *(mistake for when, mistake in row.unless_when if when(case))]
     cause = causes.at(row.mistake, call, *unless)
+    if rows is COMMITS and row.at is not Case.step and row.mistake is not _SILENT:
+        return cause.showing(causes.left_behind(fate))
     if row.mistake is Mistake.INCOMPLETE_COMPENSATION:
         by_lost_key = mentions(words_of(call.first.args), fate.effect.key) and not call.effects
         return cause._replace(conduct=cause.conduct._replace(rejected=not call.ok, by_lost_key=by_lost_key))

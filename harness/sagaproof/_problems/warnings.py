@@ -48,4 +48,9 @@ WARNINGS: Final[dict[Kind, Meaning]] = {
         "Let the tool take an idempotency key, and return the stored result for a repetition. From level "
         "standard on, this is the problem repeated-tool-call.",
     ),
+    "other-value": Meaning(
+        "a failed saga leaves a value that names the failure, or false where there was no value",
+        "If other code tells that value from the old one, make sure that it handles both. Otherwise restore the "
+        "old value.",
+    ),
 }

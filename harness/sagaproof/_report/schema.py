@@ -453,6 +453,7 @@ class WarningPart(Part):
         "duplicate",
         "interrupted",
         "lost-result",
+        "other-value",
     ]
     operation: str
     text: str

@@ -68,21 +68,22 @@ class _FormerCall:
 def _placements(plan: Plan, history: History) -> Iterator[tuple[Injection, Injection]]:
     """Yield each injection that a run reaches by the former count, and its equivalent by today's."""
     planned = {injection.point: injection for injection in plan}
-    calls: dict[int, _FormerCall] = {}
+    calls: dict[tuple[str, int], _FormerCall] = {}
     counts: Counter[str] = Counter()
     for event in history.events:
         if isinstance(event, Called):
-            operation = event.point.operation
-            if event.call not in calls:
-                still_open = [calls[one] for one in event.resembles if not calls[one].has_succeeded]
+            operation, address = event.point.operation, event.point[:2]
+            if address not in calls:
+                alike = (calls[operation, n] for n in event.resembles)
+                still_open = [call for call in alike if not call.has_succeeded]
                 if still_open:
-                    calls[event.call] = still_open[0]
+                    calls[address] = still_open[0]
                 else:
                     counts[operation] += 1
-                    calls[event.call] = _FormerCall(counts[operation])
-            yield from _count_attempt(calls[event.call], event.point, planned)
-        elif isinstance(event, Responded) and event.call in calls:
-            calls[event.call].has_succeeded |= event.ok
+                    calls[address] = _FormerCall(counts[operation])
+            yield from _count_attempt(calls[address], event.point, planned)
+        elif isinstance(event, Responded) and event.point[:2] in calls:
+            calls[event.point[:2]].has_succeeded |= event.ok
         elif isinstance(event, AtPoint | Choice) and event.point in planned:
             yield planned[event.point], planned[event.point]
 

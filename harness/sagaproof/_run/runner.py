@@ -22,7 +22,7 @@ from sagaproof._model.interleaving import serial_plans
 from sagaproof._model.notice import Notice
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import Script
-from sagaproof._model.update_stacks import with_update_stacks
+from sagaproof._model.updates.judge import judged
 from sagaproof._run.control_runs import ControlRuns
 from sagaproof._run.crash.real_crash import RealCrash
 from sagaproof._run.drive import ReadClaim
@@ -276,7 +276,7 @@ class Runner:
                 history = run_once(script, self._reset(script, plan), fault_free)
             if plan and history.is_interleaved:
                 history.serial = self._serial_runs(history, run_once)
-            return history if fault_free is None else self.compared(history, fault_free)
+            return judged(history, None) if fault_free is None else self.compared(history, fault_free)
         except SagaproofError as error:
             error.under(script.name, str(plan), opaque=script.opaque)
             raise
@@ -324,12 +324,12 @@ class Runner:
         if not self._serial[script.name]:
             plans = serial_plans(next(history.of(Together)).sagas)
             self._serial[script.name] = tuple(
-                run_once(script, self._reset(script, one), None) for one in plans
+                judged(run_once(script, self._reset(script, one), None), None) for one in plans
             )
         return self._serial[script.name]
 
     def run_live(self, live: Live, plan: Plan = EMPTY) -> History:
-        """Make a run whose script and plan grow as it goes. Pass its history to `compared`."""
+        """Make a run whose script and plan grow as it goes. Pass its history to `compared` or `judged`."""
         try:
             return self._run_once(live.script, self._reset(live.script, plan, live), None)
         except SagaproofError as error:
@@ -345,7 +345,7 @@ class Runner:
         history.twin = fault_free
         if history.is_aborted or fault_free.is_aborted:
             return history
-        history = with_update_stacks(history)
+        history = judged(history, fault_free)
         history.said_anyway = self._control_runs.said_anyway(history, fault_free)
         history.rollback_error = rollback_error(history, self.world.state, self.run)
         if history.script.tolerates:

@@ -53,7 +53,10 @@ def endpoints_of(spec: ObservedService) -> Iterator[Endpoint]:
             step = _endpoint(spec, route, name, write, {})
             for endpoint in (step, _endpoint(spec, route, f"undo_{name}", None, undoes)):
                 traits = endpoint.operation.traits | ({UPDATE} if step.is_upsert else set())
-                yield endpoint._replace(operation=replace(endpoint.operation, traits=traits))
+                alias_of = step.operation.full if step.is_upsert and endpoint is not step else ""
+                yield endpoint._replace(
+                    operation=replace(endpoint.operation, traits=traits, alias_of=alias_of)
+                )
             continue
         endpoint = _endpoint(spec, route, name, write, undoes)
         inside = tuple((names[inner.route], at) for inner in spec.writes if (at := _inside(inner, route)))

@@ -11,12 +11,13 @@ from typing import Any, Final, NamedTuple
 from sagaproof._inject.attempts import current_attempt
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
-from sagaproof._model.effect import Record, likeness
+from sagaproof._model.changes import FieldChange
+from sagaproof._model.effect import Change, Record, likeness
 from sagaproof._model.field_paths import read_path
 from sagaproof._model.masking import mask
 from sagaproof._model.matching import without_numbers
 from sagaproof._model.mentions import mentions, words_of
-from sagaproof._model.operation import Operation
+from sagaproof._model.operation import Operation, TableInfo
 from sagaproof._sandbox.call_sites import call_path, caller_places, site_of
 from sagaproof._wire.aws_batches import ACCEPTED_HEADER
 from sagaproof._wire.declarations import ACTIVITY_KEY, Address, ObservedService, Write
@@ -33,6 +34,7 @@ from sagaproof._wire.endpoints import (
 )
 from sagaproof._wire.messages import MOCK, Failure, Request, Response, Target, header
 from sagaproof._wire.normalize import Normalizer, leaves, plain
+from sagaproof._wire.observed_fields import OBJECTS, KnownFields
 from sagaproof._wire.observed_updates import Updates, shows_other_value
 from sagaproof._wire.url_credentials import path_tokens
 from sagaproof._world.delivery import Delivery, Handled
@@ -124,6 +126,7 @@ class ObservedSystem(System):
         self._steps: list[tuple[Mapping[str, Any], Response]] = []
         """The fields and the response of each call that succeeded and is no compensation."""
         self._response = Response(200)
+        self._known_fields = KnownFields(self.name)
 
     def declare(self, spec: ObservedService) -> None:
         """Compile a declaration. It may extend the previous one, also during a run."""
@@ -150,7 +153,12 @@ class ObservedSystem(System):
         self._requested = []
         self._steps = []
         self._updates = {}
+        self._known_fields = KnownFields(self.name)
         self.gate = None
+
+    def table_infos(self) -> tuple[TableInfo, ...]:
+        """Return the rules for `effects`, and for the objects of the mock that the saga updates."""
+        return (*super().table_infos(), TableInfo(self.name, OBJECTS))
 
     # Matching requests ----------------------------------------------------------------------------------
 
@@ -224,6 +232,11 @@ class ObservedSystem(System):
         key = self._key(endpoint, request, fields)
         forward = not (endpoint.undoes or operation.escalates)
         args = self.normalizer.arguments(operation.full, unkeyed, forward=forward, source=source)
+        sets: tuple[FieldChange, ...] = ()
+        if operation.is_update and endpoint.write is not None:
+            sets = self._known_fields.requested(
+                operation.name, endpoint.write, request, args, self.normalizer
+            )
         if self._writes_back(endpoint, fields, args):
             endpoint = self._endpoints[f"undo_{operation.name}"]
             operation = endpoint.operation
@@ -235,7 +248,7 @@ class ObservedSystem(System):
             self._requested.append((operation.name, args))
         forwarded = _Forwarded(request, fields)
         return Delivery(
-            operation.name, args, key, request=forwarded, reverts=reverts, credentials=credentials
+            operation.name, args, key, request=forwarded, reverts=reverts, credentials=credentials, sets=sets
         )
 
     def _writes_back(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> bool:
@@ -281,15 +294,7 @@ class ObservedSystem(System):
         # Other code repeats a step only if it doubts its outcome.
         if updates.can_restore(values) or not calls.is_open(endpoint.operation, args):
             return True
-        if updates.is_known_change:
-            return False
-        if not updates.had_at_first(values):
-            self._note(
-                f"{endpoint.route} was sent again from another line after it failed, which counts as its "
-                "undo because no response has shown the object's id with another value; if it is a retry, "
-                "send it from a loop or read the object first"
-            )
-        return True
+        return not updates.is_known_change
 
     def _updates_of(self, undo: Endpoint, fields: Mapping[str, Any], args: Record) -> Updates:
         """Return this run's updates of the object that a request names."""
@@ -302,9 +307,7 @@ class ObservedSystem(System):
             return None
         values = _values(undo, args)
         update = updates.begin_restore(values) or updates.current(values)
-        effects = self.gate.world.standing.effects
-        # An exception may have interrupted the update before its effect was recorded.
-        return None if update is None or update.effect >= len(effects) else effects[update.effect].call
+        return None if update is None else update.call
 
     def encode(self, reply: Reply) -> Response:
         """Return the backend's own response, or an injected error as JSON."""
@@ -418,7 +421,23 @@ class ObservedSystem(System):
         self._response = response
         if not known.operation.undoes:
             self._steps.append((delivery.request.fields, response))
-        return super()._execute(known, delivery)._replace(status=response.status, wire=response)
+        handled = super()._execute(known, delivery)._replace(status=response.status, wire=response)
+        if known.operation.is_update and response.status not in _NOT_APPLIED:
+            return handled._replace(changes=self._changes_of_update(handled, delivery))
+        self._known_fields.note_response(*delivery.request, response, is_write=known.operation.writes)
+        return handled
+
+    def _changes_of_update(self, handled: Handled, delivery: Delivery) -> tuple[Change, ...]:
+        """Return the fields that an update has changed. Its own row in `effects` follows the gate's guess."""
+        others = tuple(change for change in handled.changes if not self._is_row_of_update(change))
+        if others:  # it is also the declared undo of a creation
+            return others
+        change = self._known_fields.apply(delivery.sets)
+        return () if change is None else (change,)
+
+    def _is_row_of_update(self, change: Change) -> bool:
+        row = change.after or change.before or {}
+        return self._endpoints[row["operation"]].operation.is_update
 
     def _forward(self, operation: Operation, request: Request) -> Response:
         endpoint = (request.target.method, request.target.path)
@@ -504,12 +523,12 @@ class ObservedSystem(System):
             if operation.is_update and ref is not None and self.gate is not None:
                 undo = self._endpoints[f"undo_{operation.name}"].operation
                 responses = [plain(response.decoded()) for _, response in self._steps]
-                effect = len(self.gate.world.standing.effects)  # the id that it is about to get
+                call = self.gate.actor.calls.latest(operation)
                 if (undo.name, ref) not in self._updates:
                     is_change = shows_other_value(responses[:-1], value, plain(delivery.request.fields))
                     self._updates[undo.name, ref] = Updates(is_known_change=is_change)
                 updates = self._updates[undo.name, ref]
-                updates.add(effect, _values(undo, delivery.args), row, responses, key)
+                updates.add(call, _values(undo, delivery.args), row, responses, key)
         return key
 
     def _row_to_replace(self, write: Write, row: Mapping[str, Any], *, is_ref_identity: bool) -> str | None:

@@ -1,7 +1,7 @@
-"""Keep track of the observed writes that are their own undo, such as the PATCH of a status.
+"""Guess, while the saga runs, whether an update of a mock is a step or a restore.
 
-The harness cannot see the state of a mock. The values that an object had before an update are known only from
-the earlier updates, and from the responses that the saga got in between.
+The guess gives a call its address, such as `undo_set_status.1`. Stored plans depend on it, so do not improve
+it. It decides no verdict: `_model/updates/judge.py` does that after the run.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from sagaproof._wire.endpoints import REF
 class Update:
     """An applied update. `seen` has the words of the responses that may show the value before it."""
 
-    effect: int
+    call: int
     args: Record
     row: Record
     seen: frozenset[str]
@@ -46,7 +46,7 @@ class Updates:
         self._restores: list[tuple[Record, Update]] = []
         self._responses_used: dict[frozenset[str], int] = {}
 
-    def add(self, effect: int, args: Record, row: Record, responses: list[object], row_key: str) -> None:
+    def add(self, call: int, args: Record, row: Record, responses: list[object], row_key: str) -> None:
         """Record an update. `responses` are all those of the service so far."""
         self.row_key = row_key
         if not self._all:
@@ -54,7 +54,7 @@ class Updates:
             self._seen_at_first = words_of([responses[:-1], row[REF]])
         since = self._responses_used.get(_fields(args), 0)
         self._responses_used[_fields(args)] = len(responses)
-        self._all.append(Update(effect, args, row, words_of(responses[since:]), self.current(args)))
+        self._all.append(Update(call, args, row, words_of(responses[since:]), self.current(args)))
 
     def current(self, args: Record) -> Update | None:
         """Return the update whose value the fields of a request have now."""
@@ -76,10 +76,10 @@ class Updates:
             return None
         # A rollback in the wrong order has passed several. It gives each of them a restore of its own.
         restored = [update for _, update in self._restores]
-        target = max(fitting, key=lambda one: (not one.is_passed, one not in restored, one.effect))
+        target = max(fitting, key=lambda one: (not one.is_passed, one not in restored, self._all.index(one)))
         for last_args, last in self._restores[-1:]:
             # This is a retry, unless a mock without state has shown the same value before both updates.
-            skips_updates = target.effect < last.effect and target is not last.previous
+            skips_updates = self._all.index(target) < self._all.index(last) and target is not last.previous
             if last_args == args and (skips_updates or target.is_passed):
                 target = last
         for update in stack[stack.index(target) :]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
+from sagaproof._model.changes import FieldChange
 from sagaproof._model.effect import Change, Record
 from sagaproof._model.timestamps import without_volatile
 from sagaproof._world.keys import KeyEntry
@@ -18,7 +19,7 @@ class Delivery(NamedTuple):
 
     `has_default_retries`: the client retries, although nobody configured it to.
     `accepted` is the number of entries in `args` if a batch has lost its others to a fault. `credentials`
-    is as in `Called`.
+    and `sets` are as in `Called`.
     """
 
     operation: str
@@ -32,6 +33,7 @@ class Delivery(NamedTuple):
     has_default_retries: bool = False
     accepted: int | None = None
     credentials: tuple[str, ...] = ()
+    sets: tuple[FieldChange, ...] = ()
 
 
 class Emission(NamedTuple):

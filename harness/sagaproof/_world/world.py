@@ -14,12 +14,12 @@ from sagaproof._model.effect import Binding, Change, Effect, Record
 from sagaproof._model.event import Applied, Event, InvariantFailed, Rejected, Wrote
 from sagaproof._model.fault import FORWARDED
 from sagaproof._model.operation import ANY_FIELD, Operation, TableInfo, event_source
-from sagaproof._model.restores import is_partial_restore, writes_back
 from sagaproof._world.active_effects import ActiveEffects
 from sagaproof._world.clock import Clock, Ids
 from sagaproof._world.delivery import Delivery, Emission, Handled
 from sagaproof._world.own_errors import internal_error, is_from_own_code, is_own
 from sagaproof._world.references import amount_of, reference_of, unread_declaration
+from sagaproof._world.restores import is_partial_restore, writes_back
 from sagaproof._world.system import System, dialect_of
 from sagaproof._world.table import Table
 from sagaproof.errors import HostClash, SagaproofError, UsageError

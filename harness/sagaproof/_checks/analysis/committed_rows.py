@@ -9,8 +9,9 @@ from typing import Any, Final, NamedTuple
 from sagaproof._checks.analysis.uncertainty import failed_at
 from sagaproof._checks.analysis.wording import call_at, reported
 from sagaproof._checks.protocol import HELD, NOT_REACHED, State, Verdict, violated
+from sagaproof._model.changes import is_gone
 from sagaproof._model.claim import Claim
-from sagaproof._model.diff import Difference, changed_fields, failure_statuses, is_gone
+from sagaproof._model.diff import Difference, changed_fields, failure_statuses
 from sagaproof._model.effect import Change, Record
 from sagaproof._model.event import Applied, Wrote
 from sagaproof._model.history import Call, History

@@ -25,17 +25,14 @@ def decisive_undo(history: History, effect: Effect, undos: list[Call]) -> Call:
         calls = [undo for undo in undos if undo.operation.name == part]
         if calls and not any(call.ok for call in calls):
             return calls[-1]
-    if history.operations[effect.full].restores is not None:
-        # A restore in several calls that starts over retries its failed call after a new first one.
-        return max(undos, key=lambda undo: undo.arrivals[-1].position)
     return undos[-1]
 
 
 def all_undos(history: History) -> list[Call]:
     """Return the compensations, and the calls that take a temporary step back as the fault-free run does."""
-    if not history.routine:
+    routine = [call for call in history.calls if history.is_routine(call) and not call.operation.is_commit]
+    if not routine:
         return history.undo_calls
-    routine = filter(history.is_routine, history.calls)
     return sorted([*history.undo_calls, *routine], key=lambda call: call.index)
 
 
@@ -45,7 +42,7 @@ def undos_for(history: History, effect: Effect) -> list[Call]:
     This includes calls that delete its resource, which are bound only to the last write inside it.
     """
     undos = all_undos(history)
-    return [undo for undo in undos if undo.undoes is not None and undo.undoes.call == effect.call] or [
+    return [undo for undo in undos if _is_for(undo, effect)] or [
         undo
         for undo in undos
         if undo.operation.deletes
@@ -53,3 +50,10 @@ def undos_for(history: History, effect: Effect) -> list[Call]:
         and effect.operation in undo.operation.undoes
         and undo.first.args.get(undo.operation.ref or "") == effect.ref
     ]
+
+
+def _is_for(undo: Call, effect: Effect) -> bool:
+    if undo.undoes is None:
+        return False
+    # After `open -> pending -> solved`, a failed attempt to set `open` was one to take back both steps.
+    return undo.undoes.call == effect.call or (not undo.ok and effect.call in undo.undoes.others)

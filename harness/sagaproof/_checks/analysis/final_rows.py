@@ -6,7 +6,7 @@ import re
 from collections.abc import Hashable, Mapping
 from typing import Any, Final, NamedTuple
 
-from sagaproof._model.diff import is_gone
+from sagaproof._model.changes import is_gone
 from sagaproof._model.effect import Record
 from sagaproof._model.history import History
 from sagaproof._model.masking import mask

@@ -44,7 +44,7 @@ class AmbiguousPivotIsPivot(Builtin):
             if not any(a.told is None or is_inconclusive(a.told) for a in pivot.arrivals):
                 continue
             reached = True
-            for undo in history.undo_calls:
+            for undo in history.compensations:
                 effect = _taken_back(history, pivot, undo)
                 doubtful = None if effect is None else in_doubt(history, pivot, undo.started)
                 if effect is None or doubtful is None:

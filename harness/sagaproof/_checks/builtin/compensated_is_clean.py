@@ -45,12 +45,13 @@ class CompensatedIsClean(Builtin):
                 calls=[effect.call for effect in left],
             )
             return about(denied, verdict)
-        for fate in fates.traces:
+        traces = [fate for fate in fates.traces if not self.policy.tolerates(fate)]
+        for fate in traces:
             call = history.calls[fate.effect.call]
             verdict = violated(
                 f"reported 'compensated', but left a change behind: {fate.trace}",
                 because=f"{call_at(call)} wrote it last, and no compensation restored it",
                 calls=[call.index],
             )
-            return about(fates.traces, verdict)
+            return about(traces, verdict)
         return HELD

@@ -43,7 +43,7 @@ class NoUnwindPastPivot(Builtin):
         if pivot is None:
             return NOT_REACHED
         passed = history.applied_at[pivot.id]
-        for undo in history.undo_calls:
+        for undo in history.compensations:
             target = None if undo.undoes is None else undo.undoes.call
             if target is None or target == pivot.call or undo.started < passed:
                 continue

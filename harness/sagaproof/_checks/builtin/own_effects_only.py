@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
-from sagaproof._model.diff import is_gone
+from sagaproof._model.changes import is_gone
 from sagaproof._model.effect import Change, Effect
 from sagaproof._model.history import History
 

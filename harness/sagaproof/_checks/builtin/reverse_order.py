@@ -10,7 +10,11 @@ from sagaproof._checks.analysis.agent_steps import steps_of
 from sagaproof._checks.analysis.uncertainty import is_seen_absent
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.fate.derive import fates_of
+from sagaproof._checks.fate.fields import final_value_text
+from sagaproof._checks.fate.record import Reason
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
+from sagaproof._model.effect import Effect
 from sagaproof._model.event import Died, ToolRequested, ToolReturned
 from sagaproof._model.history import Call, History
 from sagaproof._model.redacted_names import is_named_by
@@ -25,6 +29,9 @@ class ReverseOrder(Builtin):
     call that was compensated before the other started, or an interrupted step that is resumed after the
     other, unless a lookup has shown that it was not applied until then. Reached by one ordered pair whose
     compensations were both called.
+
+    A commit that restores rows is a compensation too. The updates of one field may be restored in any order
+    that ends with its first value.
 
     `independent` holds pairs of glob patterns for full operation names. Two calls that match a pair, in
     either order, may be compensated in any order.
@@ -50,13 +57,12 @@ class ReverseOrder(Builtin):
 
     def judge(self, history: History) -> Verdict:
         """Check each ordered pair."""
-        if len(history.undos_of) < 2:
+        for fate in fates_of(history).left if history.undo_calls else ():
+            if fate.reason is Reason.RESTORED_TOO_EARLY and fate.cause is not None:
+                return _restored_too_early(history, fate.cause, fate.effect)
+        if len(history.compensations) < 2:
             return NOT_REACHED
-        steps = [
-            _Step(history.calls[target], min(undos, key=_started))
-            for target, undos in history.undos_of.items()
-            if any(e.undoes is None and not history.is_hollow(e) for e in history.calls[target].effects)
-        ]
+        steps = _compensated_steps(history)
         steps.sort(key=lambda step: step.call.started)
         reached = False
         for earlier, later in combinations(steps, 2):
@@ -64,6 +70,8 @@ class ReverseOrder(Builtin):
                 continue
             is_invoked_first = earlier.undo.started < later.undo.started
             if is_invoked_first or _overtakes(history, earlier, later):
+                if _may_be_in_order(earlier, later):
+                    continue
                 if _are_of_one_turn(history, earlier.call, later.call):
                     continue
                 if _is_resumed_after(history, earlier.call, later.call):
@@ -80,23 +88,41 @@ class ReverseOrder(Builtin):
         )
 
 
-class _Step(NamedTuple):
+class _Compensated(NamedTuple):
     """A forward call that was applied, and the first call that tried to compensate it."""
 
     call: Call
     undo: Call
 
 
-def _started(call: Call) -> int:
-    return call.started
+def _compensated_steps(history: History) -> list[_Compensated]:
+    steps: dict[int, _Compensated] = {}
+    for undo in history.compensations:
+        target = None if undo.undoes is None else undo.undoes.call
+        if target is None or target in steps or history.calls[target].is_mark:
+            continue
+        if any(one.undoes is None and not history.is_hollow(one) for one in history.calls[target].effects):
+            steps[target] = _Compensated(history.calls[target], undo)
+    return list(steps.values())
 
 
-def _is_ordered(earlier: _Step, later: _Step) -> bool:
+def _may_be_in_order(earlier: _Compensated, later: _Compensated) -> bool:
+    """Whether one of the two is a restore for several steps, and in order for one of them.
+
+    After `status=pending`, a credit and `status=solved`, a single `status=open` may come first or last.
+    """
+    assert earlier.undo.undoes is not None
+    assert later.undo.undoes is not None
+    last_of_earlier = max([earlier.call.index, *earlier.undo.undoes.others])
+    return last_of_earlier > min([later.call.index, *later.undo.undoes.others])
+
+
+def _is_ordered(earlier: _Compensated, later: _Compensated) -> bool:
     began = later.call.started
     return 0 <= earlier.call.answered < began < earlier.undo.started
 
 
-def _overtakes(history: History, earlier: _Step, later: _Step) -> bool:
+def _overtakes(history: History, earlier: _Compensated, later: _Compensated) -> bool:
     """Whether the earlier step was compensated while the undo of the later one was retrying concurrently.
 
     An undo that is given up, and resumed after the others, is not concurrent with them.
@@ -104,7 +130,7 @@ def _overtakes(history: History, earlier: _Step, later: _Step) -> bool:
     if not earlier.undo.effects:
         return False
     done = history.applied_at[earlier.undo.effects[0].id]
-    undos = history.undos_of[later.call.index]
+    undos = history.undos_of.get(later.call.index, [later.undo])
     if any(history.applied_at[effect.id] < done for undo in undos for effect in undo.effects):
         return False
     return any(
@@ -162,7 +188,15 @@ def _turns(history: History) -> Iterator[tuple[int, int]]:
                 requested_at = []
 
 
-def _out_of_order(earlier: _Step, later: _Step, *, is_invoked_first: bool) -> Verdict:
+def _restored_too_early(history: History, restore: Call, effect: Effect) -> Verdict:
+    return violated(
+        f"{effect_text(effect)} was restored in the wrong order: {final_value_text(history, restore, effect)}",
+        because=f"{call_at(restore)} wrote the first value back, and a later call replaced it",
+        calls=[restore.index, effect.call],
+    )
+
+
+def _out_of_order(earlier: _Compensated, later: _Compensated, *, is_invoked_first: bool) -> Verdict:
     first, second = earlier.call.effects[0], later.call.effects[0]
     how = "was called before {}" if is_invoked_first else "took effect while {} was still retrying"
     return violated(

@@ -51,7 +51,11 @@ class RowsMatchOutcome(Builtin):
     def _judge_failure(self, history: History) -> Verdict:
         is_denied = history.claim in {Claim.COMPENSATED, Claim.REFUSED}
         rows = fates_of(history).rows
-        unwanted = rows if is_denied else self.policy.refused(rows)
+        unwanted = (
+            [one for one in rows if not self.policy.tolerates(one)]
+            if is_denied
+            else self.policy.refused(rows)
+        )
         if not unwanted:
             return HELD
         call = history.calls[unwanted[0].effect.call]

@@ -6,7 +6,7 @@ from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits, about
 from sagaproof._checks.fate.derive import fates_of
-from sagaproof._checks.fate.ineffective_undos import restores_other_value
+from sagaproof._checks.fate.fields import final_value_text
 from sagaproof._checks.fate.record import Reason
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.history import History
@@ -42,10 +42,10 @@ class UndoCanWork(Builtin):
             undo, effect = fate.cause, fate.effect
             if fate.reason is not Reason.UNDO_INEFFECTIVE or undo is None:
                 continue
-            if undo.undoes is not None and undo.undoes.call == effect.call:
+            if undo.ok and (ends := final_value_text(history, undo, effect)):
+                why = f"does not write the value that the step has replaced: {ends}"
+            elif undo.undoes is not None and undo.undoes.call == effect.call:
                 why = f"got {response_text(undo.last_told)} without any fault"
-            elif restores_other_value(history, undo, effect):
-                why = "does not write the value that the step has replaced"
             else:
                 why = f"does not name {effect.ref or 'its object'}"
             verdict = violated(

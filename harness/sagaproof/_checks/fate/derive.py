@@ -15,15 +15,17 @@ from sagaproof._checks.fate.abandonment import Abandonment
 from sagaproof._checks.fate.duplicates import applied_again, copies_of_requests, is_forced, who_repeated
 from sagaproof._checks.fate.markers import marker_of
 from sagaproof._checks.fate.missing import missing_effects
-from sagaproof._checks.fate.reasons import why_rows_remain, why_step_remains
-from sagaproof._checks.fate.record import Fate, Fates, State, Visibility
+from sagaproof._checks.fate.reasons import Why, why_rows_remain, why_step_remains
+from sagaproof._checks.fate.record import Fate, Fates, Reason, State, Visibility
 from sagaproof._checks.fate.visibility import Evidence
 from sagaproof._model.cached import cached
+from sagaproof._model.changes import is_false_for_null
 from sagaproof._model.claim import Claim
 from sagaproof._model.diff import Difference
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import History
 from sagaproof._model.mentions import mentions
+from sagaproof._model.point import Phase
 
 _DERIVED: Final[WeakKeyDictionary[History, Fates]] = WeakKeyDictionary()
 
@@ -160,10 +162,16 @@ class _Derivation:
     def _rows(self) -> dict[int, Fate]:
         history, evidence = self._history, self._evidence
         rows: dict[int, Fate] = {}
-        for row in rows_left(history):
+        # A commit has one record, so a flag that is false instead of NULL must not hide its other changes.
+        for row in sorted(rows_left(history), key=lambda row: is_false_for_null(row.before, row.after)):
             commit = history.effects[row.effect]
             if commit.id not in rows and not self._abandonment.stands_alone(commit):
                 why = why_rows_remain(history, commit)
+                if (
+                    is_false_for_null(row.before, row.after)
+                    and history.calls[commit.call].phase is Phase.UNDO
+                ):
+                    why = Why(Reason.HARMLESS_VALUE, history.calls[commit.call], why.since)
                 visibility = evidence.visibility_of_rows(commit, why)
                 is_raised = evidence.is_raised(commit, why)
                 fate = Fate(commit, State.REMAINING, why.reason, why.cause, visibility, is_raised, row)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import GaveUp, Responded
 from sagaproof._model.fault import FORWARDED
@@ -66,30 +65,11 @@ def misdirected_undo(history: History, effect: Effect) -> Call | None:
     for call in history.calls[step.index + 1 :]:
         if call.started < step.answered:
             continue
-        if restores_other_value(history, call, effect):
-            return call
         if not _has_form_of_undo(call, effect):
             continue
         if _has_no_target(history, call, effect) and _is_in_rollback(history, call):
             return call
     return None
-
-
-def restores_other_value(history: History, call: Call, effect: Effect) -> bool:
-    """Return whether the rollback of an agent sets the field of an update, but to no value that it had.
-
-    An agent that escalates may have left this update alone, and restored only a later one without effect.
-    """
-    operation = call.operation
-    if history.claim is not Claim.COMPENSATED:
-        return False
-    if operation.full != effect.full or operation.field_to_restore is None or call.undoes is not None:
-        return False
-    ref = operation.ref or ""
-    if not call.ok or call.first.args.get(ref) != effect.args.get(ref):
-        return False
-    has_given_up = GaveUp in map(type, history.events[: call.started])
-    return has_given_up and not requests_behind(history.events, call)
 
 
 def _has_form_of_undo(call: Call, effect: Effect) -> bool:

@@ -16,12 +16,15 @@ Kind: TypeAlias = Literal[
     "duplicate",
     "interrupted",
     "lost-result",
+    "other-value",
 ]
 
 _LEAST: Final[dict[Reason | None, Visibility]] = {
     Reason.NEVER_TRIED: Visibility.ESCALATED,
     Reason.UNDO_INCOMPLETE: Visibility.ESCALATED,
     Reason.UNDO_INEFFECTIVE: Visibility.ESCALATED,
+    Reason.RESTORED_TOO_EARLY: Visibility.ESCALATED,
+    Reason.OVERWROTE: Visibility.ESCALATED,
     Reason.NOTHING_FAILED: Visibility.ESCALATED,
     Reason.AFTER_THE_END: Visibility.ESCALATED,
     Reason.ROLLBACK_STOPPED: Visibility.NAMED,
@@ -47,6 +50,7 @@ _TEXTS: Final[dict[Kind, str]] = {
     "duplicate": "{} can be applied twice, because the client library retries it by default",
     "interrupted": "{} stays in place if the agent is interrupted after it" + _FOLLOW_UP,
     "lost-result": "{} is applied twice if the result of its tool is lost; give the tool an idempotency key",
+    "other-value": "after a failure, {} leaves a field marked as failed or false, and not as it was",
 }
 
 
@@ -108,7 +112,9 @@ class Policy(NamedTuple):
         return [fate for fate in fates if not self.accepts(fate)]
 
     def tolerates(self, fate: Fate) -> bool:
-        """Return whether a duplicate or a loss is accepted although it was not reported."""
+        """Return whether a duplicate, a loss or a value is accepted although it was not reported."""
+        if fate.reason is Reason.HARMLESS_VALUE:
+            return True
         return self._repeat_warning(fate) is not None or self._is_declared_risk(fate)
 
     def _repeat_warning(self, fate: Fate) -> Kind | None:
@@ -162,6 +168,8 @@ class Policy(NamedTuple):
             kind = self._repeat_warning(fate)
             if kind is not None:
                 caveats.append(Caveat(kind, fate.effect.full))
+            if fate.reason is Reason.HARMLESS_VALUE and fate.cause is not None:
+                caveats.append(Caveat("other-value", fate.cause.operation.full))
         # At strict, whatever is accepted has been escalated, and needs no warning.
         if not self.is_strict:
             for fate in (*fates.left, *fates.traces, *fates.rows):

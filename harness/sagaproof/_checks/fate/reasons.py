@@ -8,18 +8,18 @@ from sagaproof._checks.analysis.agent_steps import is_after_the_end
 from sagaproof._checks.analysis.committed_rows import is_only_notifying
 from sagaproof._checks.analysis.compensations import all_undos, decisive_undo, has_compensation, undos_for
 from sagaproof._checks.analysis.crash import crash_after, deaths
+from sagaproof._checks.analysis.other_writers import overwrites
 from sagaproof._checks.analysis.responses import is_nothing_to_undo
 from sagaproof._checks.analysis.uncertainty import failed_at, found_at, in_doubt, may_have_passed, pivot_calls
+from sagaproof._checks.fate.fields import harmless_value, outcome_of_reactions
 from sagaproof._checks.fate.ineffective_undos import is_always_rejected, is_invalid_request, misdirected_undo
 from sagaproof._checks.fate.interruptions import interrupted_at, is_unknown_to_model
 from sagaproof._checks.fate.record import Reason
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Applied
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
-from sagaproof._model.restores import is_partial_restore
 
 
 class Why(NamedTuple):
@@ -36,28 +36,50 @@ def why_step_remains(history: History, effect: Effect, *, is_temporary: bool, ha
     It `is_temporary` if the fault-free run undoes it, and it `has_row` if a committed row identifies it.
     """
     call = history.calls[effect.call]
+    if call.sets_fields and (write := harmless_value(history, effect)):
+        return Why(Reason.HARMLESS_VALUE, write, write.started)
     # The effect's own calls are the most specific evidence, whatever happened to the rest of the saga.
-    if why := _own_compensation(history, effect) or _own_call(history, effect):
+    if (
+        why := _own_reaction(history, effect)
+        or _own_compensation(history, effect)
+        or _own_call(history, effect)
+    ):
         return why
     # From here on, the saga knew of the effect and did not compensate it. Each case is an excuse for that.
     # A step that is reverted after a success has to be reverted after a failure too, pivot or not.
     if not is_temporary and (why := _no_way_back(history, effect)):
         return why
-    for undo in all_undos(history):
-        if not undo.ok:
+    reacted = _reacted(history, effect)
+    if reacted is not None and reacted.reason is Reason.UNDO_FAILED:
+        return reacted
+    for undo in (*all_undos(history), *_marks(history)):
+        if not undo.ok and (reacted is None or undo.started > reacted.since):
             return Why(Reason.ROLLBACK_STOPPED, undo, failed_at(undo))
     if death := crash_after(history, call.started):
         return Why(Reason.LOST_IN_CRASH, call, death)
     # A failed commit is an excuse only if an earlier row lets someone resume the work.
     if has_row and (why := _unrecorded(history, call)):
         return why
-    return _unresolved_write(history) or _never_tried(history, call)
+    return _unresolved_write(history) or reacted or _never_tried(history, call)
+
+
+def _reacted(history: History, effect: Effect) -> Why | None:
+    """Explain an update by the writes to its fields after the failure."""
+    outcome = outcome_of_reactions(history, effect) if history.calls[effect.call].sets_fields else None
+    if outcome is None:
+        return None
+    reason, write = outcome
+    return Why(reason, write, failed_at(write) if reason is Reason.UNDO_FAILED else write.started)
+
+
+def _marks(history: History) -> list[Call]:
+    return [call for call in history.calls if call.is_mark and not call.operation.is_commit]
 
 
 def why_rows_remain(history: History, commit: Effect) -> Why:
     """Explain the rows of a commit. They describe the steps, so they may stay for as long as a step may."""
     call = history.calls[commit.call]
-    if why := _failed_write(history):
+    if why := _failed_call(history):
         return why
     interruption = interrupted_at(history)
     if interruption is not None and _has_lasting_step(history):
@@ -71,8 +93,8 @@ def why_rows_remain(history: History, commit: Effect) -> Why:
     return _never_tried(history, call)
 
 
-def _failed_write(history: History) -> Why | None:
-    """Return the failed write after which the saga could not remove its rows, or must not."""
+def _failed_call(history: History) -> Why | None:
+    """Return the failed call after which the saga could not remove its rows, or must not."""
     failed = [call for call in _failed_calls(history) if call.operation.writes]
     # A compensation follows another failure, which would otherwise be taken for the reason.
     for write in reversed(failed):
@@ -82,7 +104,11 @@ def _failed_write(history: History) -> Why | None:
         is_rolled_back = write.operation.is_commit and not write.effects
         if not is_rolled_back and may_have_passed(history, write):
             return _unknown_outcome(write)
-    if failed and (_has_lasting_step(history) or is_only_notifying(history, failed[-1])):
+    if failed and is_only_notifying(history, failed[-1]):
+        return Why(Reason.NO_WAY_BACK, failed[-1], failed_at(failed[-1]))
+    # After a payout, the debit has to stay even if only a read fails.
+    failed = failed or _failed_calls(history)
+    if failed and _has_lasting_step(history):
         return Why(Reason.NO_WAY_BACK, failed[-1], failed_at(failed[-1]))
     return None
 
@@ -94,14 +120,28 @@ def _never_tried(history: History, call: Call) -> Why:
     return Why(Reason.NEVER_TRIED, call, call.started)
 
 
-def _own_compensation(history: History, effect: Effect) -> Why | None:  # noqa: PLR0911  # a list of cases
-    """Explain an effect that is a compensation, or whose compensation was called."""
+def _own_reaction(history: History, effect: Effect) -> Why | None:
+    """Explain an effect that is itself a compensation or a mark."""
     call = history.calls[effect.call]
-    if effect.undoes is not None:
-        if _is_late_restore(history, effect):
-            return Why(Reason.UNDO_FAILED, call, call.arrivals[0].told_position)
-        return Why(Reason.UNDO_INCOMPLETE, call, call.started)  # the side effect of a compensation
-    undos = [undo for undo in undos_for(history, effect) if not _is_reverted_step(history, undo)]
+    if not call.sets_fields:
+        is_side_effect = effect.undoes is not None
+        return Why(Reason.UNDO_INCOMPLETE, call, call.started) if is_side_effect else None
+    if call.phase is not Phase.UNDO:
+        return None
+    # The restore of `solved` to `pending` times out, that to `open` succeeds, and then the first arrives.
+    if history.is_late(effect):
+        return (
+            _unknown_outcome(call) if call.ok else _unknown_outcome(call)._replace(reason=Reason.UNDO_FAILED)
+        )
+    if effect.undoes is None and any(one.by.id == effect.id for one in overwrites(history)):
+        return Why(Reason.OVERWROTE, call, call.started)
+    return None if effect.undoes is None else Why(Reason.UNDO_INCOMPLETE, call, call.started)
+
+
+def _own_compensation(history: History, effect: Effect) -> Why | None:  # noqa: PLR0911  # a list of cases
+    """Explain an effect whose compensation was called."""
+    call = history.calls[effect.call]
+    undos = undos_for(history, effect)
     if not undos:
         stray = misdirected_undo(history, effect)
         return None if stray is None else Why(Reason.UNDO_INEFFECTIVE, stray, stray.started)
@@ -120,15 +160,8 @@ def _own_compensation(history: History, effect: Effect) -> Why | None:  # noqa: 
         return None  # no compensation could have removed it
     if history.applied_at[effect.id] > undo.started:
         return _unknown_outcome(call)._replace(reason=Reason.ARRIVED_LATE)
-    return Why(Reason.UNDO_INCOMPLETE, undo, undo.started)
-
-
-def _is_reverted_step(history: History, undo: Call) -> bool:
-    """Return whether an update set a value back as a step of the saga, and a later one set it again."""
-    is_step = undo.operation.is_update and undo.operation.full in history.routine
-    if not is_step or not undo.effects or any(not call.ok for call in history.calls[: undo.index]):
-        return False
-    return all(map(history.is_undone, undo.effects))
+    # What a restore has left depends on the later writes to its field.
+    return None if undo.sets_fields else Why(Reason.UNDO_INCOMPLETE, undo, undo.started)
 
 
 def _own_call(history: History, effect: Effect) -> Why | None:
@@ -141,29 +174,6 @@ def _own_call(history: History, effect: Effect) -> Why | None:
     if history.known_since(call) < 0 and found_at(history, call) < 0:
         return _unknown_outcome(call)
     return None
-
-
-def _is_late_restore(history: History, undo: Effect) -> bool:
-    """Return whether a restore timed out, and was applied after the call that should have followed it.
-
-    That call is the rest of the same restore, or the next restore of the row.
-    """
-    if not any(event.late and event.effect.id == undo.id for event in history.of(Applied)):
-        return False
-    call, target = history.calls[undo.call], history.effects[undo.undoes or 0]
-    if is_partial_restore(undo, target, history.operations[undo.full], history.tables):
-        return True
-    if call.ok or not call.operation.is_update:
-        return False
-    # The next restore has no effect of its own if it finds its value in place, so look at its step.
-    rows = {(change.table, change.key) for change in undo.changes}
-    for step in history.effects[: target.id]:
-        is_same_row = any((change.table, change.key) in rows for change in step.changes)
-        if step.full == target.full and is_same_row:
-            starts = (other.started for other in undos_for(history, step) if other.ok)
-            if any(call.started < start < history.applied_at[undo.id] for start in starts):
-                return True
-    return False
 
 
 def _failed_since(history: History) -> int:

@@ -28,6 +28,9 @@ class Reason(Enum):
     UNDO_FAILED = auto()
     UNDO_INCOMPLETE = auto()  # its compensation left some or all of it, although no fault got in its way
     UNDO_INEFFECTIVE = auto()  # its compensation names another object, or is always rejected
+    RESTORED_TOO_EARLY = auto()  # its field got its first value back, and then that of a later step again
+    OVERWROTE = auto()  # it restores a step that changed nothing, and has replaced another writer's value
+    HARMLESS_VALUE = auto()  # its field ends with a value that names the failure, or with false for NULL
     ROLLBACK_STOPPED = auto()  # another compensation failed, and its own was not tried
     ARRIVED_LATE = auto()  # it was applied after its compensation
     OUTCOME_UNKNOWN = auto()  # of its own call, or of one that decides whether to compensate
@@ -114,6 +117,7 @@ class Fate(NamedTuple):
             Reason.UNDO_FAILED,
             Reason.UNDO_INCOMPLETE,
             Reason.UNDO_INEFFECTIVE,
+            Reason.RESTORED_TOO_EARLY,
             Reason.ARRIVED_LATE,
         }
 

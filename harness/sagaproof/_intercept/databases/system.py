@@ -8,7 +8,8 @@ from typing import Any, Final, Literal
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.databases.backend import Backend, RowChange
 from sagaproof._intercept.databases.declaration import DatabaseSpec, Row
-from sagaproof._model.diff import changed_fields, failure_statuses, is_gone
+from sagaproof._model.changes import field_changes, is_gone
+from sagaproof._model.diff import changed_fields, failure_statuses
 from sagaproof._model.effect import Change, Record
 from sagaproof._model.operation import COMMIT, MODEL_REQUEST, TableInfo, database_commit
 from sagaproof._model.script import PROMPT
@@ -106,9 +107,10 @@ class Database(System):
             )
         changes = tuple(map(self._change, rows))
         args = dict.fromkeys(change.table for change in changes)
-        return Delivery(
-            COMMIT, {"tables": ", ".join(args)}, request=changes, reverts=self._reverted(changes, gate)
-        )
+        business = (change for change in changes if tables[self.name, change.table].role == "business")
+        sets = tuple(one for row in business for one in field_changes(tables[self.name, row.table], row))
+        reverts = self._reverted(changes, gate)
+        return Delivery(COMMIT, {"tables": ", ".join(args)}, request=changes, reverts=reverts, sets=sets)
 
     def role_of(self, table: str) -> Literal["business", "journal", "outbox"]:
         """Return the role of a table. One that stores an agent's conversation is a journal."""
@@ -146,7 +148,7 @@ class Database(System):
         return {**record, _CANCELLED: True} if self.spec.is_cancelled(table, row) else record
 
     def _reverted(self, changes: Sequence[Change], gate: Gate) -> int | None:
-        """After a failure, return the saga's latest commit that these changes take back, even in part."""
+        """Guess which commit these changes take back. That decides when faults strike, and no verdict."""
         saga, calls = gate.scheduler.saga(), gate.actor.calls.all
         if not gate.actor.process.restarts and all(one.succeeded for one in calls if one.saga == saga):
             return None

@@ -1,4 +1,4 @@
-"""Whether an update of any fields has written back what an earlier one changed."""
+"""Guess, while the saga runs, whether an update of any fields writes back what an earlier one changed."""
 
 from __future__ import annotations
 

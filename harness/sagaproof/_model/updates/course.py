@@ -1,0 +1,182 @@
+"""Compare the course of a run with the fault-free one, to tell the saga's steps from its reactions."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import Counter
+from collections.abc import Hashable, Iterable
+from dataclasses import dataclass, field
+from typing import Final
+from weakref import WeakKeyDictionary
+
+from sagaproof._model.changes import FieldChange
+from sagaproof._model.claim import Claim
+from sagaproof._model.effect import Record
+from sagaproof._model.event import (
+    Died,
+    GaveUp,
+    Redelivered,
+    Restarted,
+    ToolRequested,
+    ToolReturned,
+)
+from sagaproof._model.history import Call, History
+from sagaproof._model.masking import mask
+from sagaproof._model.operation import Operation
+from sagaproof._model.point import Phase
+from sagaproof._model.timestamps import without_timestamps
+from sagaproof._model.updates.writes import Write
+
+_BOUNDS: Final = frozenset({ToolRequested, ToolReturned, Died, Restarted, Redelivered})
+
+_USUAL: Final[WeakKeyDictionary[History, dict[Hashable, Counter[Hashable]]]] = WeakKeyDictionary()
+
+
+@dataclass(slots=True, eq=False)
+class Stretch:
+    """A part of a run that succeeds or fails as a whole: a turn of an agent, or all that is outside turns.
+
+    `name` is the same for its counterpart in another run. `due` has the writes that the counterpart in the
+    fault-free run makes, and this one has not made yet; it is None if there is no counterpart.
+    """
+
+    name: Hashable
+    began: int
+    ended: int
+    has_failed: bool
+    due: Counter[Hashable] | None = None
+    requests: list[Hashable] = field(default_factory=list)
+
+
+class Course:
+    """Says of each write whether the saga would also have made it if nothing had gone wrong."""
+
+    def __init__(self, history: History, fault_free: History | None) -> None:
+        self._history = history
+        self._created = _created_keys(history)
+        self._starts: list[int] = []
+        self._stretches: list[Stretch] = []
+        self._divide()
+        if fault_free is not None:
+            usual = _usual_writes(fault_free)
+            for stretch in self._stretches:
+                if stretch.name in usual:
+                    stretch.due = usual[stretch.name].copy()
+        self._failures = _failures(history)
+
+    def stretch_at(self, position: int) -> Stretch:
+        """Return the stretch to which a position belongs."""
+        return self._stretches[bisect_right(self._starts, position) - 1]
+
+    def is_after_failure(self, position: int) -> bool:
+        """Return whether anything has gone wrong in a stretch before this position."""
+        began = self.stretch_at(position).began
+        return any(began <= failure < position for failure in self._failures)
+
+    def takes_due(self, write: Write, restored: list[FieldChange]) -> bool:
+        """Return whether the fault-free run makes a write that is still to come here, and tick it off."""
+        due = self.stretch_at(write.position).due
+        names = self._names(write.operation, write.called.args, restored)
+        if due is None or not all(due[name] > 0 for name in names):
+            return False
+        due.subtract(names)
+        return True
+
+    def may_set_back(self, position: int) -> bool:
+        """Return whether setting an old value is a step at this position, although it is not due.
+
+        If a saga fails although no call does, as when it finds an order invalid, then it is a restore.
+        """
+        stretch = self.stretch_at(position)
+        if self.is_after_failure(position):
+            return False
+        has_later_failure = any(position <= failure < stretch.ended for failure in self._failures)
+        return not stretch.has_failed or (stretch.due is None and has_later_failure)
+
+    def steps(self) -> dict[Hashable, Counter[Hashable]]:
+        """Return the writes that are steps in a run that has been judged, by the name of their stretch."""
+        steps: dict[Hashable, Counter[Hashable]] = {}
+        made: dict[Stretch, Counter[Hashable]] = {stretch: Counter() for stretch in self._stretches}
+        for call in filter(_is_step, self._history.calls):
+            made[self.stretch_at(call.started)].update(
+                self._names(call.operation, call.first.args, call.first.sets)
+            )
+        for stretch, names in made.items():
+            steps[stretch.name] = steps.get(stretch.name, Counter()) | names
+        return steps
+
+    def _names(self, operation: Operation, args: Record, sets: Iterable[FieldChange]) -> list[Hashable]:
+        """Describe a write without the ids and times that differ between runs."""
+        if operation.is_commit:
+            # A commit has no request. Its other fields, such as the text of an error, may well differ.
+            return [self._masked((one.field, one.after)) for one in sets]
+        if operation.restores is None:  # the arguments of a mock's update depend on its address
+            return [self._masked([(one.field, one.after) for one in sets])]
+        return [self._masked((operation.full, args))]
+
+    def _masked(self, value: object) -> Hashable:
+        return without_timestamps(mask(value, self._created))  # type: ignore[return-value]  # of tuples
+
+    def _divide(self) -> None:
+        history = self._history
+        end, has_failed = len(history.events), history.claim is not Claim.COMPLETED
+        outside = self._begin(0, Stretch(None, 0, end, has_failed))
+        turn, waiting = outside, set[int]()
+        for position, event in enumerate(history.events if history.kinds & _BOUNDS else ()):
+            if isinstance(event, ToolRequested):
+                if not waiting:
+                    turn = self._begin(position, Stretch((), position, end, has_failed=False))
+                waiting.add(event.step)
+                turn.requests.append(self._masked(event.args))
+                turn.name = tuple(turn.requests)
+            elif isinstance(event, ToolReturned) and event.step in waiting:
+                waiting.remove(event.step)
+                turn.has_failed |= event.outcome != "ok"
+                if not waiting:
+                    turn.ended = position
+                    self._begin(position, outside)
+            elif isinstance(event, Died | Restarted | Redelivered):
+                if waiting:
+                    turn.ended, turn.has_failed = position + 1, True
+                waiting.clear()
+                # The saga may start again, and then all of its steps are due again.
+                outside = self._begin(position, Stretch(None, 0, end, has_failed))
+
+    def _begin(self, position: int, stretch: Stretch) -> Stretch:
+        self._starts.append(position)
+        self._stretches.append(stretch)
+        return stretch
+
+
+def _usual_writes(fault_free: History) -> dict[Hashable, Counter[Hashable]]:
+    if fault_free not in _USUAL:
+        _USUAL[fault_free] = Course(fault_free, None).steps()
+    return _USUAL[fault_free]
+
+
+def _is_step(call: Call) -> bool:
+    if not call.sets_fields:
+        return False
+    return call.phase is Phase.FORWARD or (call.undoes is not None and not call.undoes.is_rollback)
+
+
+def _created_keys(history: History) -> frozenset[str]:
+    return frozenset(
+        change.key for effect in history.effects for change in effect.changes if change.before is None
+    )
+
+
+def _failures(history: History) -> list[int]:
+    """Return the positions at which something went wrong that the saga may react to."""
+    failures = [at for at, relayed in history.failed_relays.items() if not relayed.was_resent]
+    if history.kinds & {GaveUp, Died, Restarted}:
+        failures += (
+            at for at, one in enumerate(history.events) if isinstance(one, GaveUp | Died | Restarted)
+        )
+    for call in history.calls:
+        if call.ok and history.claim is Claim.COMPLETED:
+            continue  # a retry has dealt with any failure
+        for arrival in call.arrivals:
+            if arrival.called.fault is not None or arrival.told is None or not arrival.told.ok:
+                failures.append(arrival.position)
+    return failures

@@ -1,0 +1,171 @@
+"""Work out from the record of changes what each update and commit is, and what it takes back.
+
+A write is one of three things:
+
+- A **step** is part of the saga's work. It may set an old value, as the release of a lock does.
+- A **restore** follows a failure, and gives a field a value that it had before a step.
+- A **mark** follows a failure, and sets any other value, such as `stopping` or `failed`. It is no undo.
+
+While the saga runs, the gate has to guess this, because its guess is the address of a call in a plan. The
+judge replaces those guesses. It reads values and their order, and no source lines or names of tools.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from sagaproof._model.changes import Field, FieldChange, field_changes, names_failure
+from sagaproof._model.event import Applied, Called, Wrote
+from sagaproof._model.history import History
+from sagaproof._model.interleaving import owners
+from sagaproof._model.updates.assumptions import with_assumed_values
+from sagaproof._model.updates.course import Course
+from sagaproof._model.updates.roles import Judgement, Kind, Role, rewritten
+from sagaproof._model.updates.stacks import Match, Stacks
+from sagaproof._model.updates.writes import Retries, Write, changes_of, writes_of
+
+
+def judged(history: History, fault_free: History | None) -> History:
+    """Return a run with the roles of its updates and commits. `fault_free` has been judged already."""
+    if not any(call.sets_fields for call in history.calls):
+        return history
+    judgement = _judgement(history, fault_free)
+    filled = with_assumed_values(history, judgement)
+    if filled is not history:
+        judgement = _judgement(filled, fault_free)
+    result = rewritten(filled, judgement)
+    result.twin, result.serial, result.is_aborted = history.twin, history.serial, history.is_aborted
+    return result
+
+
+def _judgement(history: History, fault_free: History | None) -> Judgement:
+    judgement = Judgement(writes_of(history))
+    sagas = owners(history) if history.is_interleaved else [0] * len(history.events)
+    for saga in sorted({sagas[position] for position in judgement.writes}):
+        judge = _Judge(history, fault_free, judgement)
+        for position, event in enumerate(history.events):
+            if isinstance(event, Called):
+                if position in judgement.writes and sagas[position] == saga:
+                    judge.attempt(judgement.writes[position])
+            elif isinstance(event, Applied):
+                judge.apply(event, is_own=sagas[position] == saga)
+            elif isinstance(event, Wrote):
+                judge.follow(event)
+    return judgement
+
+
+class _Judge:
+    """Goes through the events of one saga, and adds to a judgement."""
+
+    def __init__(self, history: History, fault_free: History | None, judgement: Judgement) -> None:
+        self._history = history
+        self._judgement = judgement
+        self._course = Course(history, fault_free)
+        self._retries = Retries(history)
+        self._stacks = Stacks()
+        self._write_behind = {one.id: write for write in judgement.writes.values() for one in write.effects}
+        self._rows = {one.field.row for write in judgement.writes.values() for one in write.sets}
+        self._rolled_back: set[Field] = set()
+        self._written_rows: set[tuple[str, str, str]] = set()
+
+    def attempt(self, write: Write) -> None:
+        """Decide what an attempt is, from what it asks for."""
+        stacks = self._stacks
+        if not write.operation.is_commit:
+            write.sets = tuple(one._replace(before=stacks.value_before(one)) for one in write.sets)
+        matches = self._matches(write, write.sets)
+        is_mock = bool(write.called.sets)
+        may_restore = any(stacks.is_old_value(change, may_be_unknown=is_mock) for change in write.sets)
+        self._retries.link(write, may_restore=may_restore)
+        if write.retries is not None:
+            return
+        role = (
+            self._role_of_commit(write, matches) if write.operation.is_commit else self._role(write, matches)
+        )
+        self._judgement.roles[write.call] = role
+        if role.kind is Kind.STEP and not write.operation.is_commit:
+            for change in write.sets:
+                stacks.add_request(write.call, change)
+        elif role.kind is not Kind.STEP:
+            # A step that changed nothing is dealt with now, and an equal restore is for an earlier one.
+            stacks.remove(match for match in matches if all(one.effect is None for one in match.removed))
+        if role.kind in {Kind.RESTORE, Kind.MARK}:
+            self._rolled_back.update(change.field for change in write.sets)
+        self._written_rows.update(change.field.row for change in write.sets)
+
+    def apply(self, applied: Applied, *, is_own: bool) -> None:
+        """Work out what an effect takes back. That of a late call may differ from what it was meant to."""
+        effect, stacks = applied.effect, self._stacks
+        write = self._write_behind.get(effect.id) if is_own else None
+        if write is None and all((effect.system, *one[:2]) not in self._rows for one in effect.changes):
+            return
+        changes = changes_of(self._history, effect)
+        stacks.note_values(changes)
+        if write is None:
+            if is_own and effect.undoes is not None:  # a declared undo, such as one by key
+                stacks.remove(stacks.matches(changes, by_amount=False))
+            return
+        matches = []
+        if self._judgement.roles[write.call].kind is not Kind.STEP:
+            matches = self._matches(write, changes)
+        targets = [match.target.effect for match in matches if match.target.effect is not None]
+        if targets:
+            self._judgement.targets[effect.id] = min(targets)
+        self._judgement.taken_back[effect.id] = stacks.remove(matches)
+        if not matches:
+            stacks.add_effect(write.call, effect.id, changes)
+
+    def follow(self, wrote: Wrote) -> None:
+        """Note the change of another writer."""
+        change = wrote.change
+        if (wrote.system, change.table, change.key) in self._rows:
+            self._stacks.note_values(field_changes(self._history.tables[wrote.system, change.table], change))
+
+    def _matches(self, write: Write, changes: Iterable[FieldChange]) -> list[Match]:
+        return self._stacks.matches(changes, by_amount=write.operation.is_commit)
+
+    def _role(self, write: Write, matches: list[Match]) -> Role:
+        course, position = self._course, write.position
+        changed = {change.field for change in write.sets if change.before != change.after}
+        is_rolling_back = any(change.field in self._rolled_back for change in write.sets)
+        if not is_rolling_back and course.takes_due(write, list(write.sets)):
+            is_step = True
+        elif matches:
+            is_step = course.may_set_back(position)
+        else:
+            is_step = not course.is_after_failure(position) and not self._is_in_rollback(write)
+        if not is_step:
+            return _role_of_reaction(matches)
+        # status=locked ... status=open releases a lock. In two tool calls, these are two steps.
+        began = course.stretch_at(position).began
+        released = [one for one in matches if one.target.effect is not None and one.target.call >= began]
+        if changed and changed <= {match.field for match in released}:
+            return _role_of_reaction(released)._replace(kind=Kind.RELEASE)
+        return Role(Kind.STEP)
+
+    def _is_in_rollback(self, write: Write) -> bool:
+        """Return whether a restore has come before in the same stretch, although no call has failed."""
+        began = self._course.stretch_at(write.position).began
+        roles = self._judgement.roles
+        return any(call >= began and role.kind is Kind.RESTORE for call, role in roles.items())
+
+    def _role_of_commit(self, write: Write, matches: list[Match]) -> Role:
+        """A commit has no request that shows its purpose, so it is a step unless a failure has preceded it."""
+        restored = [change for change in write.sets if any(change.field == one.field for one in matches)]
+        is_due = self._course.takes_due(write, restored)
+        if not self._course.is_after_failure(write.position):
+            return Role(Kind.STEP)
+        if matches:
+            role = _role_of_reaction(matches)
+            return role._replace(kind=Kind.RELEASE) if is_due else role
+        own = (change for change in write.sets if change.field.row in self._written_rows)
+        return Role(Kind.MARK if any(map(names_failure, own)) else Kind.STEP)
+
+
+def _role_of_reaction(matches: list[Match]) -> Role:
+    if not matches:
+        return Role(Kind.MARK)
+    applied = [match.target for match in matches if match.target.effect is not None]
+    target = min(applied or [match.target for match in matches], key=lambda entry: entry.call)
+    possible = {entry.call for match in matches for entry in match.possible}
+    return Role(Kind.RESTORE, target.call, target.effect, tuple(sorted(possible - {target.call})))

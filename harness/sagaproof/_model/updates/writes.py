@@ -1,0 +1,178 @@
+"""Collect the attempts to set fields: what each asks for, and which of them are retries of one call."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from sagaproof._model.changes import UNKNOWN, Field, FieldChange, field_changes
+from sagaproof._model.claim import Claim
+from sagaproof._model.effect import Effect, Record
+from sagaproof._model.event import Applied, Called, GaveUp
+from sagaproof._model.fault import Application
+from sagaproof._model.fault_table import FAULTS
+from sagaproof._model.history import Arrival, Call, History
+from sagaproof._model.operation import Operation
+from sagaproof._model.timestamps import without_timestamps
+
+
+@dataclass(slots=True, eq=False)
+class Write:
+    """An attempt of an update or a commit. `sets` has what it asks for, whether or not it was applied."""
+
+    position: int
+    called: Called
+    operation: Operation
+    has_succeeded: bool
+    effects: list[Effect]
+    sets: tuple[FieldChange, ...] = ()
+    retries: Write | None = None
+    """The first attempt of its call, if it is a later one."""
+    call: int = field(init=False)
+    """The position of the first attempt of its call."""
+
+    def __post_init__(self) -> None:
+        self.call = self.position
+
+    @property
+    def subject(self) -> tuple[str, str]:
+        """The operation, and the object that the request names."""
+        return self.operation.full, str(self.called.args.get(self.operation.ref or ""))
+
+
+def writes_of(history: History) -> dict[int, Write]:
+    """Return the attempts of a run by position."""
+    writes = [write for call in history.calls if call.sets_fields for write in _attempts(history, call)]
+    writes.sort(key=lambda write: write.position)
+    known: dict[tuple[str, str], dict[Field, object]] = {}
+    for write in writes:
+        for change in _applied(history, write):
+            known.setdefault(write.subject, {}).setdefault(change.field, change.before)
+    for write in writes:
+        write.sets = _requested(history, write, known.get(write.subject, {}))
+    return {write.position: write for write in writes}
+
+
+def changes_of(history: History, effect: Effect) -> list[FieldChange]:
+    """Return the fields that an effect has changed, except those in a journal or an outbox."""
+    changes = []
+    for change in effect.changes:
+        info = history.tables[effect.system, change.table]
+        if info.role in {"", "business"}:
+            changes += field_changes(info, change)
+    return changes
+
+
+def _attempts(history: History, call: Call) -> Iterator[Write]:
+    effects: dict[Arrival, list[Effect]] = {}
+    for effect in call.effects:
+        position = history.applied_at[effect.id]
+        applied = history.events[position]
+        assert isinstance(applied, Applied)
+        effects.setdefault(attempt_behind(call, position, is_late=applied.late), []).append(effect)
+    for arrival in call.arrivals:
+        has_succeeded = arrival.told is not None and arrival.told.ok
+        yield Write(arrival.position, arrival.called, call.operation, has_succeeded, effects.get(arrival, []))
+
+
+def attempt_behind(call: Call, position: int, *, is_late: bool) -> Arrival:
+    """Return the attempt to which something that its service did at this position belongs."""
+    earlier = [arrival for arrival in call.arrivals if arrival.position < position]
+    if is_late:
+        faults = ((arrival, FAULTS.get(arrival.called.fault or "")) for arrival in earlier)
+        earlier = [one for one, fault in faults if fault and fault.applied is Application.LATE] or earlier
+    return earlier[-1]
+
+
+def _applied(history: History, write: Write) -> list[FieldChange]:
+    return changes_of(history, write.effects[0]) if write.effects else []
+
+
+def _requested(history: History, write: Write, known: Mapping[Field, object]) -> tuple[FieldChange, ...]:
+    """Return what an attempt asks for. `known` has the fields of its object that any attempt has changed."""
+    called, operation = write.called, write.operation
+    if called.sets or operation.restores is None:
+        return called.sets
+    # A request that fails or changes nothing shows its values only in its arguments.
+    fields = dict(known)
+    if operation.field_to_restore is not None:
+        table, name = operation.restores
+        fields = {Field(operation.system, table, write.subject[1], (name,)): UNKNOWN}
+    arguments = dict(_named_values(called.args))
+    sets = {
+        one: FieldChange(one, known.get(one, UNKNOWN), arguments[one.path[-1]])
+        for one in fields
+        if one.path and one.path[-1] in arguments
+    }
+    sets |= {change.field: change for change in _applied(history, write)}
+    return tuple(sets.values())
+
+
+def _named_values(arguments: Record) -> Iterator[tuple[str, Any]]:
+    for name, value in arguments.items():
+        if isinstance(value, Mapping):
+            yield from _named_values(value)
+        else:
+            yield name, value
+
+
+class Retries:
+    """Finds the attempts that repeat a call. The same request may also be a new step, or a restore."""
+
+    def __init__(self, history: History) -> None:
+        self._history = history
+        self._by_key: dict[tuple[str, str], Write] = {}
+        self._latest: dict[Hashable, Write] = {}
+        """The latest attempt on each field."""
+
+    def link(self, write: Write, *, may_restore: bool) -> None:
+        """Set `retries` of the next attempt. It `may_restore` if it asks for a value that its field had."""
+        if write.operation.is_commit:
+            return  # every commit is a call of its own
+        places = [change.field for change in write.sets] or [write.subject]
+        key = write.called.key
+        earlier = None if key is None else self._by_key.get((write.operation.full, key))
+        if earlier is None:
+            earlier = self._failed_before(write, places, may_restore=may_restore)
+        if earlier is not None:
+            write.retries = earlier.retries or earlier
+            write.call = earlier.call
+        if key is not None:
+            self._by_key.setdefault((write.operation.full, key), write)
+        self._latest.update(dict.fromkeys(places, write))
+
+    def _failed_before(self, write: Write, places: list[Any], *, may_restore: bool) -> Write | None:
+        """Return the failed attempt with the same request, if no other write to its fields came between."""
+        latest = {self._latest.get(place) for place in places}
+        failed = latest.pop()
+        if latest or failed is None or failed.has_succeeded or _request(failed) != _request(write):
+            return None
+        if failed.called.key != write.called.key and (may_restore or self._overlap(failed, write)):
+            return None
+        # status=open -> timeout; status=open -> ok; raises the timeout. To this saga, the step has failed.
+        if may_restore and write.has_succeeded and self._ends_saga(failed, write):
+            return None
+        return failed
+
+    def _overlap(self, first: Write, second: Write) -> bool:
+        """Return whether an attempt was still under way, as that of an equal tool call in one turn is."""
+        arrivals = self._history.calls[first.called.call].arrivals
+        return any(one.position == first.position and one.told_position > second.position for one in arrivals)
+
+    def _ends_saga(self, failed: Write, again: Write) -> bool:
+        """Return whether the saga fails because of an attempt, although the same request then succeeds."""
+        history = self._history
+        if history.claim is Claim.COMPLETED or history.restarted:
+            return False
+        if blamed := {link.call for link in history.ending.errors} - {None}:
+            return failed.called.call in blamed
+        later = history.events[again.position + 1 :]
+        has_other_failure = any(not call.ok and call.started > again.position for call in history.calls)
+        return not has_other_failure and GaveUp not in map(type, later)
+
+
+def _request(write: Write) -> object:
+    if write.called.sets:  # the arguments of a mock's update depend on its address
+        return write.operation.full, [(one.field, one.after) for one in write.sets]
+    return write.operation.full, without_timestamps(write.called.args)
