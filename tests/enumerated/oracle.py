@@ -1,0 +1,171 @@
+"""Say what level basic must report for a saga. Nothing here uses sagaproof.
+
+A *finding* is the set of problem ids that the manual allows for one broken rule in one run.
+"""
+
+from dataclasses import dataclass
+from functools import cache
+from itertools import combinations
+
+from tests.enumerated.sagas import INITIAL_STATUS
+from tests.enumerated.simulation import LOST, REFUSED, Simulation
+
+MISSING = "missing-compensation"
+INCOMPLETE = "incomplete-compensation"
+INEFFECTIVE = "ineffective-compensation"
+DOUBLE = "double-compensation"
+NEEDLESS = "needless-compensation"
+TARGET = "wrong-compensation-target"
+ORDER = "wrong-compensation-order"
+SILENT = "silent-compensation-failure"
+PAST_PIVOT = "compensation-after-pivot"
+UNKNOWN = "unknown-outcome"
+OVERWRITTEN = "overwritten-update"
+PASS = "pass"
+
+
+@dataclass(frozen=True)
+class Verdict:
+    """The ids that may come first. With `PASS` beside an id, the manual supports both answers."""
+
+    allowed: frozenset
+
+    @property
+    def is_buggy(self):
+        return PASS not in self.allowed
+
+    def __str__(self):
+        return "|".join(sorted(self.allowed))
+
+
+@cache
+def verdict_of(steps, style, gives_up, traits):
+    findings = list(findings_from({}, lambda plan: Simulation(traits, plan).run(steps, style, gives_up)))
+    certain = [finding for finding in findings if PASS not in finding]
+    if not certain:
+        return Verdict(frozenset({PASS}.union(*findings)))
+    # A saga has one mistake, so an id that explains every run is the right one.
+    return Verdict(frozenset(set.intersection(*certain) or set.union(*certain)))
+
+
+def findings_from(plan, simulate):
+    """Fail each call in turn, and then each call of the rollback, unless the plan already shows a bug."""
+    run = simulate(plan)
+    findings = list(judge(run)) if run.has_failed else []
+    yield from findings
+    if len(plan) == 2 or (plan and any(PASS not in finding for finding in findings)):
+        return
+    for call in run.calls[max(plan, default=-1) + 1 :]:
+        for fault in call.possible_faults:
+            yield from findings_from({**plan, call.place: fault}, simulate)
+
+
+def judge(run):
+    steps = [call for call in run.calls if not call.is_rollback and call.kind != "read"]
+    rollback = [call for call in run.calls if call.is_rollback]
+    pivot = next((step for step in steps if step.kind == "send" and step.is_applied), None)
+    if pivot:
+        yield from judge_pivot(pivot, steps, rollback)
+        return
+    yield from judge_order(steps, rollback)
+    strays = [undo for undo in rollback if all(step.target != undo.target for step in steps)]
+    if strays:
+        yield {TARGET, INEFFECTIVE}
+        return
+    for target in dict.fromkeys(step.target for step in steps if step.kind != "send"):
+        yield from judge_object(
+            [step for step in steps if step.target == target],
+            [undo for undo in rollback if undo.target == target],
+        )
+
+
+def steps_taken_back(undo, steps):
+    """The steps that a call of the rollback may be for. A mark, or a write of the same value, has none."""
+    own = [step for step in steps if step.target == undo.target and step.kind != "foreign"]
+    if undo.kind == "move":
+        return [step for step in own if step.value == -undo.value] or own
+    if undo.kind == "delete":
+        return own
+    if undo.kind == "read" or undo.value == undo.before:
+        return []
+    first = next((index for index, step in enumerate(own) if step.before == undo.value), len(own))
+    return own[first:]
+
+
+def judge_pivot(pivot, steps, rollback):
+    ids = {PAST_PIVOT, UNKNOWN} if pivot.fault == LOST else {PAST_PIVOT}
+    earlier = steps[: steps.index(pivot)]
+    status_at_pivot = next((step.value for step in reversed(earlier) if step.kind == "set"), INITIAL_STATUS)
+    for undo in rollback:
+        taken_back = steps_taken_back(undo, steps)
+        if taken_back and taken_back[0] in earlier and undo.value != status_at_pivot:
+            yield ids
+        elif taken_back:
+            yield {PASS, *ids}  # only a step that followed the pivot
+
+
+def judge_order(steps, rollback):
+    for first, second in combinations(rollback, 2):
+        older, newer = steps_taken_back(first, steps), steps_taken_back(second, steps)
+        if not (older and newer and older[-1].place < newer[0].place):
+            continue
+        if first.target != second.target:
+            yield {ORDER}
+        elif first.kind == "move":
+            yield {PASS, ORDER}  # two amounts on one account, which commute
+
+
+def judge_object(steps, undos):
+    judge_state = {"create": judge_creation, "move": judge_account}.get(steps[0].kind, judge_status)
+    finding = judge_state(steps, [undo for undo in undos if undo.kind != "read" and undo.is_applied])
+    failed = [undo for undo in undos if undo.fault]
+    if not all(undo.is_reported for undo in failed):
+        yield {SILENT} if finding else {PASS, SILENT}
+    elif finding and not failed:
+        yield finding
+    elif finding == {OVERWRITTEN}:
+        yield {PASS, OVERWRITTEN}  # the undo that would have repaired it failed
+
+
+def judge_creation(steps, undos):
+    [step] = steps
+    return None if undos or step.fault else {MISSING}
+
+
+def judge_account(steps, undos):
+    confirmed = [step.value for step in steps if not step.fault]
+    applied = [step.value for step in steps if step.is_applied]
+    returned = -sum(undo.value for undo in undos)
+    if returned in {sum(confirmed), sum(applied)}:
+        return None
+    if abs(returned) < abs(sum(confirmed)):
+        return {MISSING} if all(-undo.value in confirmed for undo in undos) else {INCOMPLETE}
+    excess = returned - sum(applied)
+    if any(step.fault == REFUSED and step.value == excess for step in steps):
+        return {TARGET, NEEDLESS, DOUBLE} if excess in applied else {TARGET, NEEDLESS}
+    return {DOUBLE}
+
+
+def judge_status(steps, undos):
+    applied = [step for step in steps if step.is_applied]
+    foreign = [step for step in steps if step.kind == "foreign"]
+    goal = foreign[-1].value if foreign else INITIAL_STATUS
+    values = [INITIAL_STATUS, *(call.value for call in applied + undos)]
+    if values[-1] in {goal, "failed"}:
+        return None
+    if not undos:
+        return None if applied[-1].fault == LOST and applied[-1].before == goal else {MISSING}
+    if foreign and steps[0].kind != "foreign" and any(undo.before == goal for undo in undos):
+        return {OVERWRITTEN}
+    return wrong_status(goal, values[: -len(undos)], [undo.value for undo in undos])
+
+
+def wrong_status(goal, held, written):
+    """Name a rollback that writes statuses, and ends with a wrong one."""
+    if goal in written:
+        return {ORDER}
+    if written[-1] not in held:
+        return {INEFFECTIVE}
+    if held[-1] == written[-1] and held.count(held[-1]) == 1:
+        return {INEFFECTIVE, INCOMPLETE}  # the step's own value again
+    return {INEFFECTIVE, INCOMPLETE, MISSING}  # part of the way back
