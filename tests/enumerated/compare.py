@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 
 from tests.campaigns import attempt
 from tests.enumerated.oracle import MISSING, PASS, verdict_of
-from tests.enumerated.sagas import ASSIGNED, Saga, is_foreign
+from tests.enumerated.sagas import ASSIGNED, STATUSES, Saga, is_foreign
 from tests.enumerated.services import SERVICES
 
 from sagaproof import Script, ToolCall, explore
@@ -68,12 +68,14 @@ class Result:
         return f"{self.case}: expected {self.case.expected}, found {found or PASS}"
 
 
+def turn_of(step, number, service):
+    """Only an update may be requested twice with equal arguments. Anything else would be a repeated call."""
+    other_write = service.other_write(step) if is_foreign(step) else None
+    return other_write or ToolCall(step, {} if step in STATUSES else {"number": number}, f"call_{number}")
+
+
 def script_of(case):
-    other_write = SERVICES[case.service].other_write
-    turns = tuple(
-        (is_foreign(step) and other_write(step)) or ToolCall(step, {}, f"call_{number}")
-        for number, step in enumerate(case.steps)
-    )
+    turns = tuple(turn_of(step, number, SERVICES[case.service]) for number, step in enumerate(case.steps))
     return Script("steps", turns, give_up_after=len(turns) if case.form == "gives-up" else None, is_cut=False)
 
 

@@ -17,6 +17,7 @@ from tests.enumerated.sagas import (
     PIVOT,
     STATUSES,
     STYLES,
+    has_other_status,
     is_foreign,
 )
 from tests.enumerated.services import SERVICES
@@ -31,7 +32,8 @@ WITH_OTHER_STATUS = ("after", "before", "compares")
 # How many programs of each style the soak draws.
 SHARE = 5
 SHARES = {"after": 14, "before": 12, "oldest-first": 16}
-SHARES_WITH_WRITER = {"after": 12, "before": 8, "compares": 8, "oldest-first": 3}
+SHARES_WITH_ASSIGNMENT = {"after": 3, "oldest-first": 3}
+SHARE_WITH_OTHER_STATUS = 12
 
 SAMPLE = (
     ("debit credit draft", "after", "function"),
@@ -140,7 +142,7 @@ def has_bearing(style, steps):
     """Whether the style does anything with these steps that `after` does not."""
     own = [step for step in steps if not is_foreign(step)]
     updates = sum(step in STATUSES for step in own)
-    if any(step.startswith(OTHER) for step in steps):
+    if has_other_status(steps):
         return style in WITH_OTHER_STATUS
     before_pivot = own[: own.index(PIVOT)] if PIVOT in own else []
     needs = {
@@ -171,6 +173,7 @@ def every_program():
         for style in STYLES
         if has_bearing(style, body)
         for form in FORMS
+        if form != "function" or not has_other_status(body)  # only a script can have that writer
         for steps in endings(body, form)
     ]
 
@@ -188,12 +191,19 @@ def soak(scale=1):
     """A fixed draw from every program, with `scale` times the usual number of each style."""
     pools = defaultdict(list)
     for program in every_program():
-        pools[program.style, any(map(is_foreign, program.steps))].append(program)
+        pools[program.style, ASSIGNED in program.steps, has_other_status(program.steps)].append(program)
     chosen = []
-    for (style, has_writer), pool in pools.items():
-        share = SHARES_WITH_WRITER.get(style, 1) if has_writer else SHARES.get(style, SHARE)
-        chosen += drawn(pool, style, share * scale)
+    for pool in pools.values():
+        chosen += drawn(pool, pool[0].style, share_of(pool[0]) * scale)
     return list(dict.fromkeys([*sample(), *pinned(KNOWN_TO_BE_HARD), *chosen]))
+
+
+def share_of(program):
+    if has_other_status(program.steps):
+        return SHARE_WITH_OTHER_STATUS
+    if ASSIGNED in program.steps:
+        return SHARES_WITH_ASSIGNMENT.get(program.style, 1)
+    return SHARES.get(program.style, SHARE)
 
 
 def drawn(pool, style, count):

@@ -40,39 +40,52 @@ class Verdict:
 
 @cache
 def verdict_of(steps, style, gives_up, traits):
-    findings = list(findings_from({}, lambda plan: Simulation(traits, plan).run(steps, style, gives_up)))
+    def every_call(plan):
+        return Simulation(traits, plan).run(steps, style, gives_up).calls
+
+    def changes_only(plan):
+        return [call for call in every_call(plan) if call.kind != "set" or call.value != call.before]
+
+    # A commit that changes no row is no call, so a database may be judged with or without it.
+    views = (every_call, changes_only) if traits.has_rows else (every_call,)
+    return Verdict(frozenset().union(*(first_problems(list(findings_from({}, view))) for view in views)))
+
+
+def first_problems(findings):
     certain = [finding for finding in findings if PASS not in finding]
     if not certain:
-        return Verdict(frozenset({PASS}.union(*findings)))
+        return {PASS}.union(*findings)
     # A saga has one mistake, so an id that explains every run is the right one.
-    return Verdict(frozenset(set.intersection(*certain) or set.union(*certain)))
+    return set.intersection(*certain) or set.union(*certain)
 
 
 def findings_from(plan, simulate):
-    """Fail each call in turn, and then each call of the rollback, unless the plan already shows a bug."""
-    run = simulate(plan)
-    findings = list(judge(run)) if run.has_failed else []
+    """Fail each call in turn, and then each call of the rollback, unless the first fault shows a bug."""
+    calls = simulate(plan)
+    findings = list(judge(calls))
     yield from findings
     if len(plan) == 2 or (plan and any(PASS not in finding for finding in findings)):
         return
-    for call in run.calls[max(plan, default=-1) + 1 :]:
-        for fault in call.possible_faults:
+    for call in calls:
+        for fault in call.possible_faults if call.place > max(plan, default=-1) else ():
             yield from findings_from({**plan, call.place: fault}, simulate)
 
 
-def judge(run):
-    steps = [call for call in run.calls if not call.is_rollback and call.kind != "read"]
-    rollback = [call for call in run.calls if call.is_rollback]
+def judge(calls):
+    if any(call.kind == "finish" for call in calls):
+        return
+    steps = [call for call in calls if not call.is_rollback and call.kind != "read"]
+    rollback = [call for call in calls if call.is_rollback]
     pivot = next((step for step in steps if step.kind == "send" and step.is_applied), None)
     if pivot:
         yield from judge_pivot(pivot, steps, rollback)
         return
     yield from judge_order(steps, rollback)
-    strays = [undo for undo in rollback if all(step.target != undo.target for step in steps)]
-    if strays:
+    targets = {step.target for step in steps if step.kind != "send"} | {"ticket"}
+    if any(undo.target not in targets for undo in rollback):
         yield {TARGET, INEFFECTIVE}
         return
-    for target in dict.fromkeys(step.target for step in steps if step.kind != "send"):
+    for target in targets:
         yield from judge_object(
             [step for step in steps if step.target == target],
             [undo for undo in rollback if undo.target == target],
@@ -105,7 +118,12 @@ def judge_pivot(pivot, steps, rollback):
 
 
 def judge_order(steps, rollback):
-    for first, second in combinations(rollback, 2):
+    first_attempts = [
+        undo
+        for index, undo in enumerate(rollback)
+        if not any(is_retry(undo, old) for old in rollback[:index])
+    ]
+    for first, second in combinations(first_attempts, 2):
         older, newer = steps_taken_back(first, steps), steps_taken_back(second, steps)
         if not (older and newer and older[-1].place < newer[0].place):
             continue
@@ -115,15 +133,20 @@ def judge_order(steps, rollback):
             yield {PASS, ORDER}  # two amounts on one account, which commute
 
 
+def is_retry(undo, earlier):
+    return undo.kind == earlier.kind == "set" and undo.value == earlier.value and not earlier.is_applied
+
+
 def judge_object(steps, undos):
-    judge_state = {"create": judge_creation, "move": judge_account}.get(steps[0].kind, judge_status)
+    kind = steps[0].kind if steps else "set"
+    judge_state = {"create": judge_creation, "move": judge_account}.get(kind, judge_status)
     finding = judge_state(steps, [undo for undo in undos if undo.kind != "read" and undo.is_applied])
     failed = [undo for undo in undos if undo.fault]
     if not all(undo.is_reported for undo in failed):
         yield {SILENT} if finding else {PASS, SILENT}
     elif finding and not failed:
         yield finding
-    elif finding == {OVERWRITTEN}:
+    elif finding and OVERWRITTEN in finding:
         yield {PASS, OVERWRITTEN}  # the undo that would have repaired it failed
 
 
@@ -155,15 +178,24 @@ def judge_status(steps, undos):
         return None
     if not undos:
         return None if applied[-1].fault == LOST and applied[-1].before == goal else {MISSING}
-    if foreign and steps[0].kind != "foreign" and any(undo.before == goal for undo in undos):
-        return {OVERWRITTEN}
+    if foreign and steps[0].kind != "foreign":
+        return overwritten(applied[: applied.index(foreign[-1])], goal, undos)
     return wrong_status(goal, values[: -len(undos)], [undo.value for undo in undos])
+
+
+def overwritten(earlier, value, undos):
+    """Only level strict demands a read before a restore. But one with nothing to take back just does harm."""
+    has_changed_it = any(step.kind == "set" and step.value != step.before for step in earlier)
+    is_certain = not has_changed_it and any(undo.before == value for undo in undos)
+    return {OVERWRITTEN} if is_certain else {PASS, OVERWRITTEN}
 
 
 def wrong_status(goal, held, written):
     """Name a rollback that writes statuses, and ends with a wrong one."""
     if goal in written:
         return {ORDER}
+    if len(held) == 1:
+        return {INEFFECTIVE, TARGET, MISSING}  # no step has changed it
     if written[-1] not in held:
         return {INEFFECTIVE}
     if held[-1] == written[-1] and held.count(held[-1]) == 1:

@@ -47,7 +47,7 @@ BUGGY_STYLES = {
     "past-doubt": "rolls back after a pivot whose response was lost",
 }
 STYLES = CORRECT_STYLES | BUGGY_STYLES
-RECORD_STATUS_FIRST = ("before", "once", "once-early", "compares", "stopping", "failed")
+RECORD_STATUS_FIRST = ("before", "once", "compares", "stopping", "failed")
 
 
 class Refused(Exception):
@@ -64,12 +64,16 @@ def is_foreign(step):
     return step == ASSIGNED or step.startswith(OTHER)
 
 
+def has_other_status(steps):
+    return any(step.startswith(OTHER) for step in steps)
+
+
 class Saga:
     """A dispatcher whose tools are the steps. `report` tells a person."""
 
     def __init__(self, service, style, report):
         self.service, self.style, self.report = service, style, report
-        self.undos = []
+        self.undos, self.amounts_sent = [], []
         self.steps_begun = 0
         self.original_status = None
         self.pivot = None
@@ -121,7 +125,7 @@ class Saga:
     # The steps
 
     def create(self, kind):
-        ref = self.service.create(kind)
+        ref = self.service.create(kind, f"Step {self.steps_begun}")
         self.record(ref, partial(self.service.delete, kind, ref, **self.extras()))
 
     def update(self, status):
@@ -135,7 +139,10 @@ class Saga:
     def count(self, method, account, amount):
         if self.style == "refused-too":
             self.record_amount(method, account, amount, None)
-        receipt = self.service.move(method, account, amount)
+        # Two equal requests would be a duplicate write.
+        extras = {"reference": "second"} if (method, account, amount) in self.amounts_sent else {}
+        self.amounts_sent.append((method, account, amount))
+        receipt = self.service.move(method, account, amount, **extras)
         if self.style != "refused-too":
             self.record_amount(method, account, amount, receipt)
 

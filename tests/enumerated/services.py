@@ -20,6 +20,7 @@ from tests.enumerated.sagas import (
     STATUSES,
     InDoubt,
     Refused,
+    has_other_status,
     is_foreign,
 )
 from tests.enumerated.simulation import Traits
@@ -52,10 +53,6 @@ def direct(operation, **arguments):
 def request(method, url, body=None, **options):
     response = HTTP.request(method, url, json=body, **options).raise_for_status()
     return response.json() if response.content else None
-
-
-def has_other_status(case):
-    return any(step.startswith(OTHER) for step in case.steps)
 
 
 class Service:
@@ -122,10 +119,10 @@ class Fake(Service):
             status = status if status in STATUSES else "solved"
             direct(self.crm.set_ticket_status, ticket_id=TICKET, status=status)
 
-    def create(self, kind):
+    def create(self, kind, text):
         if kind == "draft":
             return direct(self.mail.create_draft, **MAIL)["id"]
-        return direct(self.crm.add_note, ticket_id=TICKET, text="Called back")["id"]
+        return direct(self.crm.add_note, ticket_id=TICKET, text=text)["id"]
 
     def delete(self, kind, ref, **_extras):
         if kind == "draft":
@@ -137,7 +134,7 @@ class Fake(Service):
         extras.pop("timeout", None)
         if receipt is None:
             operation = self.billing.charge if method == "debit" else self.billing.issue_credit
-            return direct(operation, customer=account, amount=amount)["id"]
+            return direct(operation, customer=account, amount=amount, **extras)["id"]
         if method == "debit":
             return direct(self.billing.reverse_credit, credit_id=receipt, **extras)
         payment = self.older_payment or receipt
@@ -158,8 +155,8 @@ class Http(Service):
     def set_status(self, status):
         request("PATCH", f"{self.url}/tickets/{self.ticket}", {"status": status})
 
-    def create(self, kind):
-        return request("POST", f"{self.url}/{kind}s", {"text": "Called back"})["id"]
+    def create(self, kind, text):
+        return request("POST", f"{self.url}/{kind}s", {"text": text})["id"]
 
     def delete(self, kind, ref, timeout=5, **extras):
         request("DELETE", f"{self.url}/{kind}s/{ref}", params=extras, timeout=timeout)
@@ -193,7 +190,8 @@ class Rest(Http):
     def move(self, method, account, amount, receipt=None, timeout=5, **extras):
         collection = "charges" if (method == "debit") == (receipt is None) else "credits"
         if receipt is None:
-            return request("POST", f"{self.url}/{collection}", {"account": account, "amount": amount})["id"]
+            body = {"account": account, "amount": amount, **extras}
+            return request("POST", f"{self.url}/{collection}", body)["id"]
         url = f"{self.url}/{collection}/{self.older.get(collection, receipt)}/refund"
         return request("POST", url, {"amount": amount, **extras}, timeout=timeout)
 
@@ -225,7 +223,7 @@ class Shop:
     def delete_draft(self, draft, reason=None, timeout=None):  # noqa: ARG002
         self.objects.remove(draft)
 
-    def debit(self, account, amount, reason=None, timeout=None):  # noqa: ARG002
+    def debit(self, account, amount, reference=None, reason=None, timeout=None):  # noqa: ARG002
         self.balances[account] -= amount
 
     def credit(self, account, amount, reason=None, timeout=None):  # noqa: ARG002
@@ -247,7 +245,7 @@ class Mocked(Service):
 
     @staticmethod
     def supports(case):
-        return not has_other_status(case)
+        return not has_other_status(case.steps)
 
     @staticmethod
     def counters(case):
@@ -281,8 +279,8 @@ class Object(Mocked):
     def set_status(self, status):
         self.shop.set_status(TICKET, status)
 
-    def create(self, kind):
-        return getattr(self.shop, f"create_{kind}")("Called back")["id"]
+    def create(self, kind, text):
+        return getattr(self.shop, f"create_{kind}")(text)["id"]
 
     def delete(self, kind, ref, **extras):
         getattr(self.shop, f"delete_{kind}")(ref, **extras)
@@ -362,7 +360,7 @@ class Rows(Service):
     @staticmethod
     def supports(case):
         changes_rows = {"note", "pending", "solved", *COUNTERS} & set(case.steps)
-        if has_other_status(case) or (ASSIGNED in case.steps and case.form == "function"):
+        if has_other_status(case.steps) or (ASSIGNED in case.steps and case.form == "function"):
             return False
         return changes_rows and case.style != "reason"
 
@@ -388,10 +386,10 @@ class Rows(Service):
     def set_status(self, status):
         self.execute("UPDATE tickets SET status = ? WHERE id = ?", status, TICKET)
 
-    def create(self, kind):
+    def create(self, kind, text):
         if kind == "draft":
             return direct(self.mail.create_draft, **MAIL)["id"]
-        return self.execute("INSERT INTO notes (text) VALUES ('Called back') RETURNING id")[0][0]
+        return self.execute("INSERT INTO notes (text) VALUES (?) RETURNING id", text)[0][0]
 
     def delete(self, kind, ref):
         if kind == "draft":
@@ -399,7 +397,7 @@ class Rows(Service):
         else:
             self.execute("DELETE FROM notes WHERE id = ?", ref)
 
-    def move(self, method, account, amount, _receipt=None):
+    def move(self, method, account, amount, _receipt=None, **_extras):
         change = amount if method == "credit" else -amount
         self.execute("UPDATE accounts SET balance = balance + ? WHERE id = ?", change, account)
 

@@ -22,7 +22,7 @@ class Traits:
 
 @dataclass
 class Call:
-    """`kind` is read, set, create, delete, move, send, or foreign for another writer's update."""
+    """`kind` is read, set, create, delete, move, send, finish, or foreign for another writer's update."""
 
     kind: str
     target: str
@@ -55,6 +55,8 @@ class Simulation:
         if gives_up and not self.has_failed:
             self.has_failed = True
             saga.give_up()
+        if not self.has_failed:
+            self.receive("finish", "saga")
         return self
 
     def report(self, _text):
@@ -67,7 +69,7 @@ class Simulation:
     def set_status(self, status):
         self.receive("set", "ticket", status)
 
-    def create(self, kind):
+    def create(self, kind, _text):
         ref = f"{kind}_{len(self.calls)}"
         self.receive("create", ref)
         return ref
@@ -101,7 +103,7 @@ class Simulation:
             raise Refused if fault == REFUSED else InDoubt
 
     def possible_faults(self, kind, target, value):
-        if kind == "foreign":
+        if kind in {"foreign", "finish"}:
             return ()
         if not self.traits.has_rows or target.startswith(("mail", "draft")):
             return (REFUSED, LOST)

@@ -7,7 +7,7 @@ import pytest
 from tests.enumerated import oracle
 from tests.enumerated.enumeration import every_program, sample
 from tests.enumerated.oracle import verdict_of
-from tests.enumerated.sagas import ASSIGNED, BUGGY_STYLES, CORRECT_STYLES, OTHER
+from tests.enumerated.sagas import ASSIGNED, BUGGY_STYLES, CORRECT_STYLES, has_other_status
 from tests.enumerated.simulation import Traits
 
 ORACLE_MODULES = {"oracle", "simulation", "sagas"}
@@ -48,13 +48,20 @@ def test_the_oracle_imports_only_itself_and_the_standard_library(module):
         ("open mail", "past-pivot", {oracle.PASS}),
         ("mail note", "past-pivot", {oracle.PASS, oracle.PAST_PIVOT}),
         ("debit mail", "past-doubt", {oracle.PAST_PIVOT, oracle.UNKNOWN}),
-        ("pending other:solved", "after", {oracle.OVERWRITTEN}),
+        ("open other:solved", "after", {oracle.OVERWRITTEN}),
+        ("pending other:solved", "after", {oracle.PASS, oracle.OVERWRITTEN}),
         ("pending other:open", "after", {oracle.PASS}),
         ("pending other:solved", "compares", {oracle.PASS}),
     ],
 )
 def test_the_verdict_on_an_agent_that_gives_up(steps, style, allowed):
     assert verdict_of(tuple(steps.split()), style, True, Traits()).allowed == allowed
+
+
+def test_a_database_may_be_judged_without_the_writes_that_change_no_row():
+    rows = Traits(has_rows=True)
+    assert oracle.MISSING in verdict_of(("pending",), "late-read", True, rows).allowed
+    assert verdict_of(("open", "note", "pending"), "once", True, rows).allowed == {oracle.PASS, oracle.ORDER}
 
 
 def test_the_sample_shows_the_bug_of_each_buggy_style():
@@ -67,6 +74,6 @@ def test_the_sample_shows_the_bug_of_each_buggy_style():
 def test_a_correct_style_breaks_no_rule_unless_it_overwrites_another_writer(style):
     for program in every_program():
         if program.style == style and program.form == "gives-up" and ASSIGNED not in program.steps:
-            may_overwrite = any(step.startswith(OTHER) for step in program.steps)
+            may_overwrite = has_other_status(program.steps)
             allowed = verdict_of(program.steps, style, True, Traits()).allowed
             assert allowed <= ({oracle.PASS, oracle.OVERWRITTEN} if may_overwrite else {oracle.PASS}), program
