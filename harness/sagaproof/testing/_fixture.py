@@ -92,7 +92,7 @@ class Instance:
     def differences(self) -> list[Difference]:
         """The net changes of all calls so far."""
         world = self.world
-        settled = Reversals(world.standing.effects, world.operations, world.tables).settled_rows
+        settled = Reversals(world.standing.effects, world.operations, world.tables, {}).settled_rows
         found = differences(world.log, world.tables, ())
         return [one for one in found if (one.system, one.table, one.key) not in settled]
 

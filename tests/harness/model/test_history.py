@@ -116,7 +116,7 @@ def test_what_was_undone_does_not_stand_and_an_undo_itself_never_does(history: H
     assert found.undone_by == {0: [found.effects[2]]}
 
 
-def test_an_undo_that_was_itself_undone_does_not_count(history: HistoryOf) -> None:
+def test_a_value_that_is_set_again_after_its_release_is_a_new_step(history: HistoryOf) -> None:
     def body(shop: Any) -> None:
         shop.buy(item="tea")
         shop.set_place(order="o_1", place="there")
@@ -124,7 +124,7 @@ def test_an_undo_that_was_itself_undone_does_not_count(history: HistoryOf) -> No
         shop.set_place(order="o_1", place="there")
 
     found = history(body)
-    assert [effect.undoes for effect in found.effects] == [None, None, 1, 2]
+    assert [effect.undoes for effect in found.effects] == [None, None, 1, None]
     assert names(found.standing) == ["buy", "set_place"]
     assert names(found.residue) == ["buy", "set_place"]
 

@@ -39,8 +39,11 @@ class CompensatedIsClean(Builtin):
         fates = fates_of(history)
         denied = [fate for fate in fates.left if not self.policy.may_deny(fate)]
         if left := [fate.effect for fate in denied]:
+            what = f"{effect_text(left[0])} was not compensated"
+            if denied[0].trace is not None:
+                what = f"left a change behind: {denied[0].trace}"
             verdict = violated(
-                f"reported 'compensated', but {effect_text(left[0])} was not compensated",
+                f"reported 'compensated', but {what}",
                 because=f"{call_at(history.calls[left[0].call])} was applied and never undone",
                 calls=[effect.call for effect in left],
             )

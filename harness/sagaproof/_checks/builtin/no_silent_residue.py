@@ -65,8 +65,11 @@ class NoSilentResidue(Builtin):
                 and history.logs
             ):
                 what = "was only logged, although it could have been compensated"
+            what = f"{effect_text(silent[0])} {what}"
+            if refused[0].trace is not None:
+                what = f"left a change that no escalation names: {refused[0].trace}"
             verdict = violated(
-                f"{reported(history)}, but {effect_text(silent[0])} {what}",
+                f"{reported(history)}, but {what}",
                 because=f"{call_at(call)} was applied{unconfirmed}, and {accepted_text(history, silent[0])}",
                 calls=[effect.call for effect in silent],
             )

@@ -131,6 +131,10 @@ class _Derivation:
         visibility = evidence.visibility_of_step(effect, why)
         is_raised = evidence.is_raised(effect, why)
         fate = Fate(effect, state, why.reason, why.cause, visibility, is_raised, marker=marker_of(effect))
+        if history.calls[effect.call].is_mark:
+            fate = fate._replace(
+                trace=next((one for one in history.differences if one.effect == effect.id), None)
+            )
         return fate._replace(is_abandoned=self._abandonment.explains(effect))
 
     def _traces(self) -> dict[int, Fate]:

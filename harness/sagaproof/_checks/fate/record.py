@@ -87,7 +87,7 @@ class Fate(NamedTuple):
             own call, if the saga made one.
         visibility: Who can know of it.
         is_raised: Whether the cause reached the caller, whatever else was done.
-        trace: The changed row, for a commit and for an effect of which nothing else is left.
+        trace: The changed row, for a commit, a mark, and an effect of which nothing else is left.
         copies: For a duplicate, the effects of its request that count, in order.
         repeat: For a duplicate, who repeated the request.
         is_forced: Whether the service has no key, and the saga could have avoided this duplicate only by
