@@ -274,6 +274,50 @@ def is_money_field(name: str) -> bool:
     return _has(name, "(grand|net|sub|total|unit)?(amount|price|total) cents currency(code)?")
 
 
+class Role(StrEnum):
+    """What an argument says about the effect of a call."""
+
+    HOLDER = "holder"
+    """Whose balance or stock changes, such as an account."""
+    ID = "id"
+    """Any other object, such as an order."""
+    KEY = "key"
+    """The call itself, so that a step and its undo may each have their own."""
+    AMOUNT = "amount"
+    OPTION = "option"
+    """How, when, why or by whom the call is made."""
+    OTHER = "other"
+
+
+_OPTIONS: Final = """timeout deadline ttl delay wait retry retrie attempt second sec ms millisecond minute
+    expir(y|e|ation) reason note memo comment description message text detail narrative remark label title
+    actor by author operator initiator status state type kind action direction mode priority version
+    revision etag limit max min fee penalty rate percent(age)? balance meta(data)? header option context"""
+_CALLS: Final = "request operation op transaction txn? transfer entry event trace span correlation"
+_HOLDERS: Final = """account customer member user wallet card player client owner payer payee sender recipient
+    source target destination from to sku product item warehouse currency"""
+_AMOUNTS: Final = "(grand|net|sub|total)?(amount|price|total) cent sum cost quantity qty count delta n"
+
+
+@lru_cache(maxsize=4096)
+def role_of_argument(path: str) -> Role:
+    """Return the role of an argument, or of a field in one, such as `amount.value`."""
+    holder, _, name = path.rpartition(".")
+    if _is(name, "value") and _has(holder, _AMOUNTS):
+        return Role.AMOUNT
+    is_of_call = is_id_field(name) and (_has(name, _CALLS) or _is(name, "ref(erence)?(_id)? token"))
+    if is_key_name(name) or is_of_call or _is(name, "nonce"):
+        return Role.KEY
+    is_nested_option = any(_is(part, "meta(data)? headers options context") for part in holder.split("."))
+    if is_nested_option or is_time_field(name) or _has(name, f"{_OPTIONS} unit_price"):
+        return Role.OPTION
+    if not is_id(name) and (_has(name, _AMOUNTS) or is_plural(name)):
+        return Role.AMOUNT
+    if _ends_with(re.sub(r" (id|number|no|name|code)$", "", _spaced(name)), _HOLDERS):
+        return Role.HOLDER
+    return Role.ID if is_identifying_field(name) or is_id(name) else Role.OTHER
+
+
 def is_time_field(name: str) -> bool:
     """Whether a field is named like a point in time."""
     return _ends_with(name, "at ts time timestamp created updated")

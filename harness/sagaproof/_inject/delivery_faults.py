@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Hashable
 from typing import Any, Final, NamedTuple
 
+from sagaproof._inject.refusals import is_refusal
 from sagaproof._inject.reply import Admission
 from sagaproof._inject.response_faults import error_of
 from sagaproof._model.effect import Binding, Record
@@ -13,7 +13,6 @@ from sagaproof._model.event import ConcurrentWrite, Ended, Landed, Rejected
 from sagaproof._model.fault import ERROR_PAGE, Application, Fault, Lands, Observed
 from sagaproof._model.operation import Operation
 from sagaproof._model.point import Phase
-from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.system import System, stores_error
 from sagaproof._world.world import World
@@ -146,7 +145,7 @@ class Deliveries:
             code = type(error).__name__
             if late:
                 is_after_end = any(isinstance(event, Ended) for event in self._world.log)
-                self.errors.append(LateError(call, f"{code}: {error}", _is_refusal(error), is_after_end))
+                self.errors.append(LateError(call, f"{code}: {error}", is_refusal(error), is_after_end))
             self._world.log.append(Rejected(self._world.clock.elapsed, call, 500, code, late))
             return Handled(500, None, code=code)
 
@@ -188,19 +187,6 @@ class Deliveries:
 
     def __bool__(self) -> bool:
         return bool(self._delayed)
-
-
-def _is_refusal(error: Exception) -> bool:
-    """Whether an exception has a class of the user's own, has a 4xx status, or says that it is final."""
-    if getattr(error, "non_retryable", None) is True:
-        return True
-    file = getattr(sys.modules.get(type(error).__module__), "__file__", None)
-    holders = (error, getattr(error, "response", None))
-    statuses = (
-        getattr(one, name, None) for one in holders for name in ("status", "status_code", "http_status")
-    )
-    is_rejection = any(isinstance(status, int) and 400 <= status < 500 for status in statuses)
-    return is_rejection or (file is not None and not is_foreign(file))
 
 
 _NOTHING_DONE: Final = {"error": {"code": "nothing_done", "message": "no item was applied"}}

@@ -20,11 +20,13 @@ from sagaproof._inject.attempts import AttemptCalls, current_attempt
 from sagaproof._inject.delivery_faults import Deliveries, LateError
 from sagaproof._inject.injector import Injector, require_applicable
 from sagaproof._inject.live import Live
+from sagaproof._inject.refusals import PROGRAMMING_ERRORS, blames_request
 from sagaproof._inject.reply import Admission, Delay, Reply, service_reply, without_response
 from sagaproof._inject.response_faults import faulty_reply
 from sagaproof._inject.retriers import Retriers
 from sagaproof._inject.scheduler import Scheduler
 from sagaproof._inject.storage_faults import NO_HOOKS, Store, Write
+from sagaproof._model.certainty import IS_FINAL
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Applied, Called, Choice, Relayed, Responded
 from sagaproof._model.fault import ACTIVITY, Application, Fault, Lands, Observed
@@ -59,9 +61,6 @@ _SHALLOW_CALLS: Final = 12
 
 _CANCEL_ITERATIONS: Final = 4
 """How many loop iterations a cancellation may need to get from the saga to one of its tasks."""
-
-_PROGRAMMING_ERRORS: Final = (AttributeError, ImportError, NameError, NotImplementedError, TypeError)
-"""Exceptions that no service uses to reject a call."""
 
 
 class Hooks(NamedTuple):
@@ -576,13 +575,15 @@ class Gate:
 
     def _log_exception(self, admission: Admission, error: Exception) -> None:
         """Log that the called code raised, with no known effect."""
-        if isinstance(error, _PROGRAMMING_ERRORS):
+        if isinstance(error, PROGRAMMING_ERRORS):
             place = traceback.extract_tb(error.__traceback__)[-1]
             self.mock_errors.append(
                 f"{admission.operation.full} raised {type(error).__name__}: {error} at "
                 f"{place.filename}:{place.lineno}, which counts as a failed call. Check the mock"
             )
-        body = {"error": {"code": type(error).__name__, "message": str(error)}}
+        body: dict[str, Any] = {"error": {"code": type(error).__name__, "message": str(error)}}
+        if admission.operation.undoes and blames_request(error):
+            body[IS_FINAL] = True
         at, call = self.world.clock.elapsed, admission.logical.index
         self.world.log.append(
             Responded(at, call, admission.point, ok=False, learnt="raised", status=None, body=body)

@@ -12,6 +12,9 @@ from sagaproof._model.event import Responded
 from sagaproof._model.fault import Application, Fault, Observed
 from sagaproof._model.fault_table import FAULTS
 
+IS_FINAL: Final = "is_final"
+"""The field that marks the response to an undo if its mock has raised because of the request."""
+
 
 class Certainty(StrEnum):
     """What the caller knows from one attempt."""
@@ -76,3 +79,8 @@ SILENT_FAULTS: Final = frozenset(
     name for name, fault in FAULTS.items() if certainty_of(fault.learnt, fault.status) is Certainty.INDEFINITE
 )
 """The faults that leave the outcome of their call unknown."""
+
+
+def is_final_rejection(status: int) -> bool:
+    """Return whether a status says that the same request will be rejected again."""
+    return 400 <= status < 500 and status not in {408, 423, 425, 429}

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from decimal import Decimal
+from typing import Any, NamedTuple, TypeAlias
 
 from sagaproof._model.mentions import words_of
 from sagaproof._model.operation import EffectClass
 
 Record = Mapping[str, Any]
 """A row of JSON values by field name. Rows are replaced, never changed in place."""
+
+Amount: TypeAlias = int | Decimal
+"""A whole number of minor units, or in an observed service the number as it was sent."""
 
 
 def agree(first: Record, second: Record) -> bool:
@@ -47,7 +51,9 @@ class Binding(NamedTuple):
 class Effect(NamedTuple):
     """A committed change. `undoes` is the id of the effect that it compensates.
 
-    `amount` is in minor units. `environment` marks an effect that no client could have prevented.
+    `environment` marks an effect that no client could have prevented. In an observed service, only an undo
+    shows which number of its step is an amount. So the step has none, and the undo gives back `amount`
+    `out_of` that of the step, which is 0 if the step had no effect.
     """
 
     id: int
@@ -56,12 +62,13 @@ class Effect(NamedTuple):
     operation: str
     cls: EffectClass
     ref: str | None
-    amount: int | None
+    amount: Amount | None
     key: str | None
     args: Record
     changes: tuple[Change, ...]
     undoes: int | None = None
     environment: bool = False
+    out_of: Amount | None = None
 
     @property
     def full(self) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TypeAlias
 
 from sagaproof._model.diff import is_gone
-from sagaproof._model.effect import Effect, Record
+from sagaproof._model.effect import Amount, Effect, Record
 from sagaproof._model.event import Applied, Event, Wrote
 from sagaproof._model.fault import FORWARDED
 from sagaproof._model.operation import EffectClass, Operation, TableInfo
@@ -48,15 +48,22 @@ RowKey: TypeAlias = tuple[str, str, str]
 """A row by system, table and key."""
 
 
-def amount_left(effect: Effect, undos: Sequence[Effect]) -> int | None:
+def whole_amount(effect: Effect, undos: Sequence[Effect]) -> Amount | None:
+    """The amount of an effect without its sign, as the effect or else its undos state it."""
+    stated = (effect.amount, *(undo.out_of for undo in reversed(undos)))
+    return next((max(amount, -amount) for amount in stated if amount is not None), None)
+
+
+def amount_left(effect: Effect, undos: Sequence[Effect]) -> Amount | None:
     """The part of an amount that these undos leave; negative if they exceed it, None if any is unknown.
 
     Signs are ignored, because services differ in which of an entry and its reversal is negative.
     """
-    amounts = [abs(undo.amount) for undo in undos if undo.amount is not None]
-    if effect.amount is None or len(amounts) < len(undos):
+    amounts = [max(undo.amount, -undo.amount) for undo in undos if undo.amount is not None]
+    whole = whole_amount(effect, undos)
+    if whole is None or len(amounts) < len(undos):
         return None
-    return abs(effect.amount) - sum(amounts)
+    return whole - sum(amounts)
 
 
 def is_complete(effect: Effect, undos: Sequence[Effect], operations: Mapping[str, Operation]) -> bool:

@@ -8,7 +8,7 @@ from typing import Final, TypeAlias
 from sagaproof._checks.fate.record import Repeat
 from sagaproof._checks.fate.window import takes_key
 from sagaproof._checks.mistakes import Mistake
-from sagaproof._model.fault import CALLABLE
+from sagaproof._model.fault import CALLABLE, FORWARDED
 from sagaproof._model.operation import ANY_FIELD, EffectClass, Operation
 from sagaproof._problems.cause import Cause, Conduct, Order
 from sagaproof._problems.temporal_advice import temporal_advice
@@ -336,6 +336,15 @@ def _incomplete_compensation(
             in the next."""
 
 
+def _wrong_target(operation: Operation, _operations: Operations, _conduct: Conduct) -> Iterator[str]:
+    if FORWARDED not in operation.traits:
+        yield _GENERAL[_M.WRONG_TARGET]
+        return
+    yield "Call {operations} only for a step that took effect, and not for one that was refused."
+    yield """After a timeout or a 5xx, look the step up or report it, or pass an id by which the service can
+        tell whether there is anything to give back."""
+
+
 def _ineffective_compensation(
     operation: Operation, _operations: Operations, conduct: Conduct
 ) -> Iterator[str]:
@@ -487,6 +496,7 @@ _SPECIFIC: Final[dict[str, Callable[[Operation, Operations, Conduct], Iterator[s
     _M.DOUBLE_COMPENSATION: _double_compensation,
     _M.INCOMPLETE_COMPENSATION: _incomplete_compensation,
     _M.INEFFECTIVE_COMPENSATION: _ineffective_compensation,
+    _M.WRONG_TARGET: _wrong_target,
     _M.UNKNOWN_OUTCOME: _unknown_outcome,
     _M.MISSING_COMPENSATION: _missing_compensation,
     _M.COMPENSATION_AFTER_PIVOT: _compensation_after_pivot,

@@ -41,6 +41,7 @@ from sagaproof._problems.fate_problems import (
     Case,
     Row,
     cause_in,
+    rows_of_rejected_undo,
 )
 from sagaproof._problems.misread_responses import escaped_parse_error, unchecked_write
 
@@ -105,6 +106,8 @@ class _Diagnosis:
         if self._proven("cause") and TRAITS[slug].shows != "cause" and self._inferred_damage:
             # Another check explains this finding, which still shows what it would show without that check.
             return cause.showing(self._inferred_damage)
+        if TRAITS[slug].shows == "cause" and cause.mistake != mistake:  # another such check comes first
+            return cause.showing(self._cause(mistake, call))
         is_about_others = call is not None and all(fate.effect.call != call.index for fate in fates)
         if cause.mistake == mistake and fates and is_about_others:
             # The check names the occasion, such as the rejected pivot after which a step stays.
@@ -267,9 +270,14 @@ class _Diagnosis:
         slug = min(slugs, key=lambda slug: TRAITS[slug].rank, default=None)
         if slug is None:
             return None
-        cause = self._cause(TRAITS[slug].mistake or slug, self._call_of(slug))
+        call = self._call_of(slug)
+        cause = self._cause(TRAITS[slug].mistake or slug, call)
+        others = (other for other in slugs if other != slug and self._call_of(other) is call)
+        cause = cause.showing(*(self._cause(TRAITS[other].mistake or other, call) for other in others))
         for fate in self._fates_of([slug]):
             cause = cause.showing(self._look_up(STEPS, fate), self._causes.left_behind(fate))
+            if rows := rows_of_rejected_undo(fate):
+                cause = cause.showing(self._look_up(rows, fate))
         return cause
 
     @cached

@@ -295,3 +295,16 @@ def cause_in(rows: tuple[Row, ...], case: Case, causes: Causes) -> Cause:
         by_lost_key = mentions(words_of(call.first.args), fate.effect.key) and not call.effects
         return cause._replace(conduct=cause.conduct._replace(rejected=not call.ok, by_lost_key=by_lost_key))
     return cause
+
+
+def rows_of_rejected_undo(fate: Fate) -> tuple[Row, ...]:
+    """Return the rows for what an ineffective compensation also shows if it was rejected."""
+    undo = fate.cause
+    if fate.reason is not Reason.UNDO_INEFFECTIVE or undo is None or undo.ok:
+        return ()
+    if undo.undoes is None or undo.undoes.call is None:
+        return ()
+    # `reverse(b); reverse(b)` may be meant for `a`, or may repeat the undo of `b` and so stop the rollback
+    # before `a`. Both have the same history.
+    stopped = (Row(_ANY, _always, _M.ROLLBACK_STOPS, Case.cause),)
+    return FAILED_COMPENSATIONS if undo.undoes.call == fate.effect.call else stopped

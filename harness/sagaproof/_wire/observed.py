@@ -3,19 +3,15 @@
 from __future__ import annotations
 
 import os
-import re
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
-from sagaproof._inject.attempts import current_attempt
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
 from sagaproof._model.effect import Record, likeness
 from sagaproof._model.field_paths import read_path
 from sagaproof._model.masking import mask
-from sagaproof._model.matching import without_numbers
-from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import Operation
 from sagaproof._sandbox.call_sites import call_path, caller_places, site_of
 from sagaproof._wire.aws_batches import ACCEPTED_HEADER
@@ -34,8 +30,18 @@ from sagaproof._wire.endpoints import (
 from sagaproof._wire.messages import MOCK, Failure, Request, Response, Target, header
 from sagaproof._wire.normalize import Normalizer, leaves, plain
 from sagaproof._wire.observed_updates import Updates, shows_other_value
+from sagaproof._wire.request_terms import LIKE_AN_ID
+from sagaproof._wire.undo_matching import (
+    AMOUNT_LEFT,
+    NOTHING_LEFT,
+    PARTS_DONE,
+    Match,
+    ObservedStep,
+    Reference,
+    UndoMatcher,
+)
 from sagaproof._wire.url_credentials import path_tokens
-from sagaproof._world.delivery import Delivery, Handled
+from sagaproof._world.delivery import Delivery, Handled, Undone
 from sagaproof._world.operation import Declared
 from sagaproof._world.system import System
 from sagaproof._world.table import Table
@@ -44,14 +50,6 @@ from sagaproof.errors import UsageError
 _NOT_APPLIED: Final = frozenset({307, 308})
 
 _LARGE_BODY: Final = 10_000
-
-_GENERATED_ID: Final = re.compile(r"\S*\d\S*")
-
-_NOTHING_LEFT: Final = "<nothing>"
-"""The reference in an undo whose step has no effect to compensate."""
-
-_PARTS_DONE: Final = "compensated by"
-"""The field of a row with the calls that have succeeded, while others of its compensation are missing."""
 
 CANNED: Final = json_response(200, {"id": "canned", "ok": True, "status": "succeeded", "data": {}})
 """The response to an undo or an alert that has no mock."""
@@ -70,10 +68,14 @@ class BackendFailed(Exception):
 
 
 class _Forwarded(NamedTuple):
-    """A request on its way to the backend, with its arguments as they were sent."""
+    """A request on its way to the backend, with its arguments as they were sent.
+
+    `reference` is that of its object, if it is a compensation.
+    """
 
     request: Request
     fields: Mapping[str, Any]
+    reference: Reference | None = None
 
 
 class ObservedSystem(System):
@@ -117,10 +119,11 @@ class ObservedSystem(System):
         """The writes that any run has applied. The fault-free run comes first."""
         self._last_responses: dict[tuple[str, str], Response] = {}
         self._undo_results: dict[tuple[str, object], str | None] = {}
-        self._rows_of_write: dict[str, list[str]] = {}
-        """For the key of each row, those of all rows of its call. A batch has several."""
-        self._requested: list[tuple[str, Record]] = []
-        """The name and the arguments of each activity that was called as a step, with or without effect."""
+        self._matcher = UndoMatcher(is_activities=spec.is_activities)
+        self._undone: Undone | None = None
+        """What the call that is being applied has taken back."""
+        self._usual_steps: set[str] = set()
+        """The steps of fault-free runs whose operations are also undos."""
         self._steps: list[tuple[Mapping[str, Any], Response]] = []
         """The fields and the response of each call that succeeded and is no compensation."""
         self._response = Response(200)
@@ -146,8 +149,7 @@ class ObservedSystem(System):
         self._updating_steps = {}
         self._last_responses = {}
         self._undo_results = {}
-        self._rows_of_write = {}
-        self._requested = []
+        self._matcher = UndoMatcher(is_activities=self.spec.is_activities)
         self._steps = []
         self._updates = {}
         self.gate = None
@@ -179,9 +181,9 @@ class ObservedSystem(System):
         writes = self._references.get(self.normalizer.known_as(value))
         return writes[-1] if writes else None
 
-    def _can_compensate(self, undo: Endpoint, ref: str) -> bool:
+    def _can_compensate(self, undo: Endpoint, ref: str | None) -> bool:
         """Whether one of the writes that an undo compensates had this reference in the current run."""
-        return any(write in undo.undoes for write in self._references.get(ref, ()))
+        return any(write in undo.undoes for write in self._references.get(ref or "", ()))
 
     def declared_writes(self) -> list[str]:
         """Return the full names of the declared writes, except alerts."""
@@ -227,16 +229,46 @@ class ObservedSystem(System):
         if self._writes_back(endpoint, fields, args):
             endpoint = self._endpoints[f"undo_{operation.name}"]
             operation = endpoint.operation
-        reverts = None
+        reverts = reference = match = None
         if endpoint.undoes:
-            ref = args[str(operation.ref)] = self._compensated(endpoint, fields, args)
-            reverts = self._restored_call(operation, ref, args)
-        elif self.spec.is_activities:
-            self._requested.append((operation.name, args))
-        forwarded = _Forwarded(request, fields)
+            reference = self._reference_in(endpoint, fields, args)
+            args[str(operation.ref)] = reference.value
+            reverts = self._restored_call(operation, reference.value, args)
+        if reference is not None and not operation.is_update:
+            match = self._matcher.match(endpoint, fields, reference, self.effects.rows)
+            if self._is_own_step(endpoint, match, args):
+                reference = match = None
+        if reference is None:
+            self._matcher.requested(endpoint, fields, args)
         return Delivery(
-            operation.name, args, key, request=forwarded, reverts=reverts, credentials=credentials
+            operation.name,
+            args,
+            key,
+            request=_Forwarded(request, fields, reference),
+            reverts=reverts,
+            credentials=credentials,
+            undoes=None if match is None else match.preview(),
         )
+
+    def _is_own_step(self, endpoint: Endpoint, match: Match | None, args: Record) -> bool:
+        """Whether a call to a write that is also the undo of another one is a step this time."""
+        if endpoint.write is None:
+            return False
+        if match is None:
+            return True
+        if match.is_exact or self.gate is None:
+            return False
+        if match.measure is None:
+            # `start(db); start(db)` after `stop(db)` is a new step, unless `start` is idempotent.
+            return match.step.ref is None and not (endpoint.is_upsert and match.step.keys)
+        # `award(m, 300); spend(m, 500)` are two steps while nothing has failed.
+        name, gate = endpoint.operation.name, self.gate
+        request = repr((name, args))
+        if gate.actor.calls.is_failing(gate.world.log):
+            return request in self._usual_steps or self._matcher.was_requested(name, args)
+        if not gate.plan:
+            self._usual_steps.add(request)
+        return True
 
     def _writes_back(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> bool:
         """Whether a call to a write that is its own undo compensates, and is no step."""
@@ -343,65 +375,25 @@ class ObservedSystem(System):
 
     def _compensated(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> str | None:
         """Return the reference of the object that an undo names."""
+        return self._reference_in(endpoint, fields, args).value
+
+    def _reference_in(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> Reference:
+        """Read the reference in an undo: from the field that `by` names, else from any with a known id."""
         links = [link for write in endpoint.undoes if (link := link_of(write, endpoint.route))]
-        if not links:
-            return self._inferred(endpoint, fields, args)
-        if not any(link in fields or read_path(fields, link) is not None for link in links):
-            if any(len(write.undos) > 1 for write in endpoint.undoes):
-                return self._inferred(endpoint, fields, args)  # `by` is meant for another of its calls
+        if any(link in fields or read_path(fields, link) is not None for link in links):
+            value = next((found for link in links if (found := read_path(fields, link)) is not None), None)
+            return Reference(None if value is None else self.normalizer.known_as(value), is_named=True)
+        # If a compensation takes several calls, `by` may be meant for another one.
+        if links and not any(len(write.undos) > 1 for write in endpoint.undoes):
             raise self._error(
                 f"by={links[0]!r} is not a field of {endpoint.route}",
                 f"Name the field that holds the reference; the call has {_listed(fields)}.",
             )
-        value = next((found for link in links if (found := read_path(fields, link)) is not None), None)
-        return None if value is None else self.normalizer.known_as(value)
-
-    def _inferred(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> str | None:
-        """Find the object of an undo without `by`: by a reference, else by shared arguments."""
-        values = dict(leaves(plain(fields)))
-        for value in values.values():
-            if self._can_compensate(endpoint, self.normalizer.known_as(value)):
-                return self.normalizer.known_as(value)
-        rows = [row for row in self.effects.rows.values() if row["operation"] in endpoint.operation.undoes]
-        if (unknown := self._unknown_id(rows, values.values())) is not None:
-            return unknown
-        if self.spec.is_activities:
-            return self._closest(endpoint, rows, args)
-        for row in reversed(rows):
-            given = dict(leaves(row["arguments"]))
-            shared = given.keys() & values.keys()
-            if all(given[name] == values[name] for name in shared) and bool(shared or not values):
-                return None if row[REF] is None else str(row[REF])
-        # None means that the undo names nothing, like that of a failed step, which has returned no id.
-        return None if None in fields.values() else _argument_as_id(rows, values)
-
-    def _unknown_id(self, rows: list[Record], values: Collection[str]) -> str | None:
-        """Return the id with which an undo names its object, if no call of this run took or returned it."""
-        refs = [str(row[REF]) for row in rows if row[REF] is not None]
-        ids = [value for value in values if _GENERATED_ID.fullmatch(value)]
-        if not refs or not ids:
-            return None
-        known = words_of([(plain(fields), plain(response.decoded())) for fields, response in self._steps])
-        known |= words_of(self._requested)
-        if (attempt := current_attempt.get()) is not None:
-            known |= words_of(attempt.workflow_id)
-        unknown = [value for value in ids if not mentions(known, value)]
-        # A bare number or UUID may be anything, such as an amount or a key. `hold_999` is like `hold_1`.
-        forms = {form for form in map(without_numbers, refs) if any(map(str.isalpha, form))}
-        for value in unknown:
-            if without_numbers(value) in forms or (self.spec.is_activities and len(values) == 1):
-                return value
-        return None
-
-    def _closest(self, endpoint: Endpoint, rows: list[Record], args: Record) -> str | None:
-        """Find the object of a compensating activity, which may look it up by anything that it is given."""
-        if not rows:
-            return None
-        closest = max(reversed(rows), key=lambda row: likeness(row["arguments"], args))
-        requested = (step for name, step in self._requested if name in endpoint.operation.undoes)
-        if any(likeness(step, args) > likeness(closest["arguments"], args) for step in requested):
-            return _NOTHING_LEFT  # it is meant for a step that failed, or that is compensated already
-        return None if closest[REF] is None else str(closest[REF])
+        for name, text in leaves(plain(fields)):
+            ref = self.normalizer.known_as(text)
+            if self._can_compensate(endpoint, ref) and not self._matcher.is_amount(name):
+                return Reference(ref, is_named=True)
+        return self._matcher.reference(endpoint, fields, args, self.effects.rows, self._steps)
 
     # Forwarding -----------------------------------------------------------------------------------------
 
@@ -418,7 +410,9 @@ class ObservedSystem(System):
         self._response = response
         if not known.operation.undoes:
             self._steps.append((delivery.request.fields, response))
-        return super()._execute(known, delivery)._replace(status=response.status, wire=response)
+        self._undone = None
+        handled = super()._execute(known, delivery)
+        return handled._replace(status=response.status, wire=response, undone=self._undone)
 
     def _forward(self, operation: Operation, request: Request) -> Response:
         endpoint = (request.target.method, request.target.path)
@@ -464,8 +458,7 @@ class ObservedSystem(System):
         endpoint = self._endpoints.get(known.operation.name)
         if endpoint is None or not known.operation.writes or self._response.status in _NOT_APPLIED:
             return None
-        has_target = endpoint.undoes and delivery.args[str(known.operation.ref)] != _NOTHING_LEFT
-        if has_target and (self._restore_earlier(endpoint, delivery) or self._compensate(endpoint, delivery)):
+        if delivery.request.reference is not None and self._compensate(endpoint, delivery):
             return None
         return None if endpoint.write is None else self._record(endpoint, endpoint.write, delivery)
 
@@ -482,7 +475,11 @@ class ObservedSystem(System):
         for arguments in entries or [delivery.args]:
             row = {"operation": operation.name, REF: ref, "arguments": arguments}
             keys.append(self._put_row(endpoint, write, row, value, delivery))
-        self._rows_of_write.update(dict.fromkeys(keys, keys))
+        if write.undos and self._writes:
+            step = ObservedStep.of(endpoint, delivery.request.fields, delivery.args)
+            self._matcher.applied(
+                replace(step, response=self._response, ref=ref, keys=[*dict.fromkeys(keys)])
+            )
         return {REF: ref}
 
     def _put_row(
@@ -537,54 +534,87 @@ class ObservedSystem(System):
         return True
 
     def _compensate(self, endpoint: Endpoint, delivery: Delivery) -> bool:
-        """Apply an undo to the row that it names; return whether it named an object of this run."""
-        operation = endpoint.operation
-        ref = delivery.args[str(operation.ref)]
+        """Apply an undo to the rows of its step; return whether it named an object of this run."""
+        operation, reference = endpoint.operation, delivery.request.reference
+        if operation.is_update:
+            return reference.value != NOTHING_LEFT and self._undo_update(endpoint, delivery)
+        match = self._matcher.match(endpoint, delivery.request.fields, reference, self.effects.rows)
+        if match is None:
+            if not self._can_compensate(endpoint, reference.value):
+                self._note_unmatched(endpoint)
+            return False
+        if match.is_open or self._has_effect_again(endpoint, match, reference):
+            self._undone, changed = match.give_back()
+            for step in changed:
+                if step.left:
+                    self.effects.patch(step.keys[-1], **{AMOUNT_LEFT: str(step.left)})
+                else:
+                    self._take_back_row(endpoint, step.keys[-1], reference.value)
+            if not self._writes:
+                row = {"operation": operation.name, REF: reference.value, "arguments": delivery.args}
+                self.effects.put(self.ids.next(operation.name), row)
+        return True
+
+    def _undo_update(self, endpoint: Endpoint, delivery: Delivery) -> bool:
+        """Apply the undo of a write that is its own undo; return whether it named an object of this run."""
+        if self._restore_earlier(endpoint, delivery):
+            return True
+        operation, ref = endpoint.operation, delivery.request.reference.value
         keys = [
             key
             for key, row in self.effects.rows.items()
             if row["operation"] in operation.undoes and row[REF] == ref
-            if operation.name not in row.get(_PARTS_DONE, ())
+            if operation.name not in row.get(PARTS_DONE, ())
         ]
         if ref is None:  # only the arguments tell such rows apart
             keys.sort(key=lambda key: likeness(self.effects[key]["arguments"], delivery.args))
-        mismatch = f"{endpoint.route} named an object that no declared write returned; check ref= and by="
         if keys:
-            # The declaration works. Calls that match nothing name older objects, or ids that a model made up.
-            self.disproved.add(mismatch)
-            row = self.effects[keys[-1]]
-            done = [*row.get(_PARTS_DONE, ()), operation.name]
-            if set(done).issuperset(self._endpoints[row["operation"]].operation.undo_parts):
-                for key in self._rows_of_write.get(keys[-1], keys[-1:]):
-                    if key in self.effects:
-                        self.effects.drop(key)
-            else:
-                self.effects.patch(keys[-1], **{_PARTS_DONE: done})
-            self._undo_results[operation.name, ref] = self._new_id(ref)
-            return True
-        is_entry = (
-            endpoint.route.method == "POST" and not endpoint.route.parameters and not operation.is_update
-        )
-        if not self._can_compensate(endpoint, ref):
-            if endpoint.write is None and any(
-                self.effects.where(operation=name) for name in operation.undoes
-            ):
-                self._note(mismatch)
-            elif endpoint.write is None and is_entry and not self._recorded.intersection(operation.undoes):
-                self._note(
-                    f"{endpoint.route} was called with nothing to compensate, and is not checked; "
-                    f'if it is a step of its own, also declare write("{endpoint.route}")'
-                )
+            self._take_back_row(endpoint, keys[-1], ref)
+        elif not self._can_compensate(endpoint, ref):
+            self._note_unmatched(endpoint)
             return False
-        # A second refund pays twice. Deleting or cancelling an object that the path names does not.
-        first, again = self._undo_results.get((operation.name, ref)), self._new_id(ref)
-        is_new_entry = (
-            not (self.spec.is_http or self.spec.is_aws) and None not in {first, again} and first != again
-        )
-        if is_new_entry or is_entry:
+        elif self._has_new_id(operation, ref):
             row = {"operation": operation.name, REF: ref, "arguments": delivery.args}
             self.effects.put(self.ids.next(operation.name), row)
         return True
+
+    def _take_back_row(self, endpoint: Endpoint, key: str, ref: str | None) -> None:
+        """Drop the rows of a step, unless its compensation takes further calls."""
+        # The declaration works. Calls that match nothing name older objects, or ids that a model made up.
+        self.disproved.add(_mismatch(endpoint))
+        name, row = endpoint.operation.name, self.effects[key]
+        done = [*row.get(PARTS_DONE, ()), name]
+        if set(done).issuperset(self._endpoints[row["operation"]].operation.undo_parts):
+            for other in self._matcher.rows_with(key):
+                if other in self.effects:
+                    self.effects.drop(other)
+        else:
+            self.effects.patch(key, **{PARTS_DONE: done})
+        self._undo_results[name, ref] = self._new_id(ref)
+
+    def _has_effect_again(self, endpoint: Endpoint, match: Match, reference: Reference) -> bool:
+        """Whether an undo changes something although nothing is left of its step."""
+        if match.measure is not None:
+            return match.offered > 0 and (bool(match.step.keys) or match.is_blind)
+        # A second refund pays twice. Deleting or cancelling an object that the path names does not.
+        is_new_entry = _is_entry(endpoint) or self._has_new_id(endpoint.operation, reference.value)
+        return reference.is_named and reference.value is not None and is_new_entry
+
+    def _has_new_id(self, undo: Operation, ref: str | None) -> bool:
+        """Whether a method returns another id than when it compensated the same object before."""
+        first, again = self._undo_results.get((undo.name, ref)), self._new_id(ref)
+        return not (self.spec.is_http or self.spec.is_aws) and None not in {first, again} and first != again
+
+    def _note_unmatched(self, endpoint: Endpoint) -> None:
+        """Warn of an undo that names no object of this run."""
+        undoes = endpoint.operation.undoes
+        if endpoint.write is None and any(self.effects.where(operation=name) for name in undoes):
+            self._note(_mismatch(endpoint))
+        elif endpoint.write is None and _is_entry(endpoint) and not self._recorded.intersection(undoes):
+            self._note(
+                f"{endpoint.route} was called with nothing to compensate, and is not checked; "
+                f'if it is a step of its own, also declare write("{endpoint.route}")'
+            )
 
     def _new_id(self, ref: object) -> str | None:
         """Return the id in the result of an undo, unless it is that of the compensated object."""
@@ -611,7 +641,7 @@ class ObservedSystem(System):
                 f"and the request has {_listed(fields)}.",
             )
         is_guess = write.ref is None and not first_link(write)
-        if self.spec.is_activities and is_guess and not _GENERATED_ID.fullmatch(str(found)):
+        if self.spec.is_activities and is_guess and not LIKE_AN_ID.fullmatch(str(found)):
             return None  # mocks of activities return words and sentences, such as "ok" or "Booked car 7"
         return found
 
@@ -623,16 +653,13 @@ class ObservedSystem(System):
         self.notes.setdefault(text)
 
 
-def _argument_as_id(rows: list[Record], values: Mapping[str, str]) -> str | None:
-    """Return an argument of a step that its undo passes in another field, instead of the step's reference."""
-    if any(row[REF] is None for row in rows):
-        return None
-    for row in reversed(rows):
-        given = dict(leaves(row["arguments"]))
-        for name, value in values.items():
-            if name not in given and value in given.values():
-                return value
-    return None
+def _is_entry(undo: Endpoint) -> bool:
+    """Whether an undo adds an entry, as `POST /refunds` does, and does not change an object in its path."""
+    return undo.route.method == "POST" and not undo.route.parameters and not undo.operation.is_update
+
+
+def _mismatch(undo: Endpoint) -> str:
+    return f"{undo.route} named an object that no declared write returned; check ref= and by="
 
 
 def _values(undo: Operation, args: Record) -> Record:

@@ -5,18 +5,20 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from sagaproof._model.effect import Binding, Change, Effect, Record, likeness
+from sagaproof._model.fault import FORWARDED
 from sagaproof._model.operation import ANY_FIELD, Operation
 
 
 class ActiveEffects:
     """The effects of a run, indexed so that an undo can be bound to its target before it is applied."""
 
-    __slots__ = ("_by_field", "_by_ref", "_parts_left", "_passed", "_undone", "effects")
+    __slots__ = ("_by_field", "_by_ref", "_by_row", "_parts_left", "_passed", "_undone", "effects")
 
     def __init__(self) -> None:
         self.effects: list[Effect] = []
         self._by_ref: dict[tuple[str, str, str | None], list[Effect]] = {}
         self._by_field: dict[tuple[str, str, str, str], list[Effect]] = {}
+        self._by_row: dict[tuple[str, str], Effect] = {}
         self._undone: set[int] = set()
         self._passed: set[int] = set()
         self._parts_left: dict[int, set[str]] = {}
@@ -32,6 +34,8 @@ class ActiveEffects:
         """
         self.effects.append(effect)
         self._by_ref.setdefault((effect.system, effect.operation, effect.ref), []).append(effect)
+        if FORWARDED in operation.traits and effect.undoes is None:
+            self._by_row.update(((effect.system, one.key), effect) for one in effect.changes if one.after)
         is_undo_of_no_op = is_undo and effect.undoes is None
         if operation.restores is not None and not is_undo_of_no_op:
             table, field = operation.restores
@@ -55,6 +59,11 @@ class ActiveEffects:
             written = self._by_value(operation, args)
             return None if written is None else Binding(written.call, written.id, certain=False)
         return None
+
+    def bind_row(self, system: str, row: str | None) -> Binding:
+        """Return the step that wrote a row of an observed service as the target of an undo."""
+        step = None if row is None else self._by_row.get((system, row))
+        return Binding(None, None) if step is None else Binding(step.call, step.id)
 
     def updates(self, system: str, table: str) -> Iterator[tuple[Effect, Change]]:
         """Yield the active updates of any field with their change, for each row the likeliest first."""

@@ -4,9 +4,20 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from sagaproof._model.effect import Change, Record
+from sagaproof._model.effect import Amount, Change, Record
 from sagaproof._model.timestamps import without_volatile
 from sagaproof._world.keys import KeyEntry
+
+
+class Undone(NamedTuple):
+    """The step that an observed service has matched with an undo, by the key of its row.
+
+    `row` is None if the step had no effect. `amount` and `out_of` are as in `Effect`.
+    """
+
+    row: str | None
+    amount: Amount | None = None
+    out_of: Amount | None = None
 
 
 class Delivery(NamedTuple):
@@ -18,7 +29,7 @@ class Delivery(NamedTuple):
 
     `has_default_retries`: the client retries, although nobody configured it to.
     `accepted` is the number of entries in `args` if a batch has lost its others to a fault. `credentials`
-    is as in `Called`.
+    is as in `Called`. `undoes` is the step that an observed service expects the call to take back.
     """
 
     operation: str
@@ -32,6 +43,7 @@ class Delivery(NamedTuple):
     has_default_retries: bool = False
     accepted: int | None = None
     credentials: tuple[str, ...] = ()
+    undoes: Undone | None = None
 
 
 class Emission(NamedTuple):
@@ -45,7 +57,7 @@ class Handled(NamedTuple):
     """The result of a delivery. `changes` is empty for reads, rejections and replays.
 
     `events` are the events that it caused. `wire` holds what the dialect needs besides the status and body,
-    and is not part of the history.
+    and is not part of the history. `undone` is what the call has taken back in an observed service.
     """
 
     status: int
@@ -55,6 +67,7 @@ class Handled(NamedTuple):
     replayed: bool = False
     events: tuple[Emission, ...] = ()
     wire: Any = None
+    undone: Undone | None = None
 
     @property
     def ok(self) -> bool:

@@ -180,6 +180,8 @@ class World:
 
     def bind(self, operation: Operation, delivery: Delivery) -> Binding | None:
         """Return the effect that a call is meant to undo, before the call is applied."""
+        if FORWARDED in operation.traits and not operation.is_update:
+            return delivery.undoes and self.standing.bind_row(operation.system, delivery.undoes.row)
         if operation.restores is None or operation.restores[1] != ANY_FIELD:
             return self.standing.bind(operation, delivery.args)
         system, table = self.systems[operation.system], operation.restores[0]
@@ -293,6 +295,9 @@ class World:
             undoes=None if operation.is_commit else self._target(undoes),
             environment=again and not operation.keyed and not operation.undoes,
         )
+        if (undone := handled.undone) is not None:  # after a retry, it may be another step than expected
+            undoes = self.standing.bind_row(system.name, undone.row)
+            effect = effect._replace(undoes=undoes.effect, amount=undone.amount, out_of=undone.out_of)
         target = None if effect.undoes is None else self.standing.effects[effect.undoes]
         is_partial = target is not None and is_partial_restore(effect, target, operation, self.tables)
         at = self.clock.elapsed

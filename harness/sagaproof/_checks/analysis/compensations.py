@@ -5,6 +5,7 @@ from __future__ import annotations
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
+from sagaproof._model.reversal import amount_left
 
 
 def has_declared_undo(history: History, effect: Effect) -> bool:
@@ -28,6 +29,9 @@ def decisive_undo(history: History, effect: Effect, undos: list[Call]) -> Call:
     if history.operations[effect.full].restores is not None:
         # A restore in several calls that starts over retries its failed call after a new first one.
         return max(undos, key=lambda undo: undo.arrivals[-1].position)
+    if (amount_left(effect, history.undone_by.get(effect.id, ())) or 0) > 0:
+        # Of `refund(100); refund(200)`, the first has failed. The second is not to blame for what is left.
+        return next((undo for undo in reversed(undos) if not undo.ok and not undo.effects), undos[-1])
     return undos[-1]
 
 

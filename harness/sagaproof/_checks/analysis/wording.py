@@ -24,7 +24,7 @@ def amount_text(effect: Effect) -> str:
     if effect.amount is None:
         return ""
     currency = _currency(effect)
-    if currency is None:
+    if currency is None or effect.out_of is not None:  # the unit of an observed service is unknown
         return str(effect.amount)
     digits = _DIGITS.get(currency.upper(), 2)
     whole, rest = divmod(abs(effect.amount), 10**digits)

@@ -9,7 +9,7 @@ from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, InvariantFailed, Wrote
 from sagaproof._model.history import History
-from sagaproof._model.reversal import amount_left
+from sagaproof._model.reversal import amount_left, whole_amount
 
 
 class BooksBalance(Builtin):
@@ -85,11 +85,12 @@ def _sums(history: History) -> Verdict:
         if _is_touched_by_others(history, effect):
             continue  # another writer may have reversed a part of it
         if left:
-            taken = abs(effect.amount or 0) - left
+            whole = whole_amount(effect, undos) or 0
+            taken = whole - left
             undo = history.calls[undos[-1].call]
             return violated(
                 f"reported 'compensated', but the compensation of {effect_text(effect)} was for {taken}, "
-                f"not {abs(effect.amount or 0)}",
+                f"not {whole}",
                 because=f"{call_at(undo)} was its last compensation",
                 calls=[undo.index, effect.call],
             )

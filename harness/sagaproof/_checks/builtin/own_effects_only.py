@@ -20,7 +20,8 @@ class OwnEffectsOnly(Builtin):
     The target of a compensating operation was created or changed by an earlier call of this saga, and no
     compensation deletes a row that the saga never touched. Side effects of the service on other rows, such as
     a balance or a counter, do not count. An operation that the fault-free run uses in the same way is a
-    forward step, not a compensation. Reached when a compensation was applied.
+    forward step, not a compensation. In an observed service, no amount is given back for a step that had no
+    effect. Reached when a compensation was applied.
     """
 
     slug = "own-effects-only"
@@ -45,6 +46,8 @@ class OwnEffectsOnly(Builtin):
         own: set[_Row] = set()
         usual = _usual(history)
         for effect in history.effects:
+            if effect.undoes is None and effect.out_of is not None:
+                return _gave_back_unapplied(history, effect)
             if _takes_back(history, effect) and not effect.environment and effect.full not in usual:
                 taken = next(_taken_from_others(history, effect, own), None)
                 if taken is not None:
@@ -76,6 +79,15 @@ def _taken_from_others(history: History, effect: Effect, own: set[_Row]) -> Iter
 
 def _at(effect: Effect, change: Change) -> _Row:
     return (effect.system, change.table, change.key)
+
+
+def _gave_back_unapplied(history: History, effect: Effect) -> Verdict:
+    call = history.calls[effect.call]
+    return violated(
+        f"{effect.full} gave back {effect.amount} for a step that had no effect",
+        because=f"{call_at(call)} was applied, although no call of the saga had taken that amount",
+        calls=[call.index],
+    )
 
 
 def _reached_over(history: History, effect: Effect, taken: Change) -> Verdict:

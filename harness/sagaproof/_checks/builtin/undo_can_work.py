@@ -16,8 +16,8 @@ class UndoCanWork(Builtin):
     """A compensation works when nothing gets in its way.
 
     No effect remains because its compensation names another object or value, because its code raises before
-    it makes the call, or because a fake rejects that request although no fault and no other write has
-    intervened. Escalating does not help, since such a compensation fails every time. Reached when a
+    it makes the call, or because a fake or a mock rejects that request although no fault and no other write
+    has intervened. Escalating does not help, since such a compensation fails every time. Reached when a
     compensation was applied.
     """
 

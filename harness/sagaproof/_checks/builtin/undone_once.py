@@ -8,7 +8,7 @@ from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violat
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied
 from sagaproof._model.history import History
-from sagaproof._model.reversal import amount_left
+from sagaproof._model.reversal import amount_left, whole_amount
 
 
 class UndoneOnce(Builtin):
@@ -41,7 +41,7 @@ class UndoneOnce(Builtin):
             return NOT_REACHED
         for target, undos in history.undone_by.items():
             effect = history.effects[target]
-            if len(undos) == 1 and (effect.amount is None or undos[0].amount is None):
+            if len(undos) == 1 and amount_left(effect, undos) is None:
                 continue
             own = undos if len(undos) == 1 else _own(undos, history)
             # The calls of one compensation do different things, and only each of them can be repeated.
@@ -67,7 +67,7 @@ def _judge(effect: Effect, undos: list[Effect], history: History) -> Verdict | N
         if left >= 0:
             return None
         claim = (
-            f"{effect_text(effect)} was compensated for {abs(effect.amount or 0) - left}, "
+            f"{effect_text(effect)} was compensated for {(whole_amount(effect, undos) or 0) - left}, "
             f"which is {-left} too much"
         )
     elif len(undos) == 1:

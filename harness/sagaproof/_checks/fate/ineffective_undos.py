@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from sagaproof._model.certainty import IS_FINAL, is_final_rejection
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import GaveUp, Responded
@@ -16,35 +17,58 @@ from sagaproof._model.tool_calls import has_failed, requests_behind
 _INVALID: Final = frozenset({400, 403, 422})
 """The statuses that blame a request. Others blame the state of its object, which the saga may not control."""
 
-_TEMPORARY: Final = frozenset({408, 423, 425, 429})
-
 
 def is_invalid_request(history: History, undo: Call, effect: Effect) -> bool:
     """Return whether a service rejects a compensation for a reason that is the saga's own doing."""
+    if FORWARDED in undo.operation.traits or not undo.rejections:
+        return False  # the status of a mock counts only in the state in which its step has left it
     is_invalid = all(rejection.status in _INVALID for rejection in undo.rejections)
-    return is_invalid and _is_rejected_undisturbed(history, undo, effect)
+    return is_invalid and _fails_undisturbed(history, undo, effect)
 
 
 def is_always_rejected(history: History, undo: Call, effect: Effect) -> bool:
     """Return whether a service rejects a compensation in the very state in which its step has left it."""
-    if not _is_rejected_undisturbed(history, undo, effect):
+    if not _fails_undisturbed(history, undo, effect):
         return False
     for later in history.effects[effect.id + 1 :]:
         is_step = later.system == effect.system and later.undoes is None
         if is_step and not history.is_undone_before(later, undo.started):
             return False  # a later step may be using the object, as a payment does its invoice
+    if FORWARDED in undo.operation.traits:
+        return _is_refused_by_mock(history, undo)
+    if not undo.rejections:
+        return False
     # An older object may just have no way back, like a ticket that was closed.
     is_new_object = any(change.key == effect.ref and change.before is None for change in effect.changes)
     statuses = {rejection.status for rejection in undo.rejections}
-    is_final = max(statuses) < 500 and statuses.isdisjoint(_TEMPORARY)
-    return statuses <= _INVALID or (is_new_object and is_final)
+    return statuses <= _INVALID or (is_new_object and all(map(is_final_rejection, statuses)))
 
 
-def _is_rejected_undisturbed(history: History, undo: Call, effect: Effect) -> bool:
-    """Return whether a fake rejected an undo without any interference. A mock may be scripted to fail."""
-    if FORWARDED in undo.operation.traits or effect.cls is EffectClass.IRREVERSIBLE or history.restarted:
+def _is_refused_by_mock(history: History, undo: Call) -> bool:
+    """Return whether a mock refuses every attempt of an undo for good, and is not scripted to."""
+    for arrival in undo.arrivals:
+        told = arrival.told
+        if told is None:
+            return False
+        is_raised = isinstance(told.body, dict) and told.body.get(IS_FINAL) is True
+        if not is_raised and not is_final_rejection(told.status or 0):
+            return False
+    # A parcel whose response was lost is on its way, so another service may refuse to cancel its order.
+    if any(call.effects and not call.ok for call in history.calls):
         return False
-    if undo.ok or not undo.rejections:
+    fault_free = history.twin or history
+    alike = [call for call in fault_free.calls if call.operation.full == undo.operation.full]
+    # A test of the error path has its mock refuse `cancel` without any fault. If an agent gives up, that
+    # is the doing of its script.
+    if alike and fault_free.script.give_up_after is None:
+        return False
+    # A mock that has accepted one `cancel` may be used up.
+    return not any(call.ok for call in (*alike, *history.calls) if call.operation.full == undo.operation.full)
+
+
+def _fails_undisturbed(history: History, undo: Call, effect: Effect) -> bool:
+    """Return whether an undo failed without any interference."""
+    if undo.ok or effect.cls is EffectClass.IRREVERSIBLE or history.restarted:
         return False
     for position, write in history.index.outside:
         if write.system == effect.system and position > history.applied_at[effect.id]:

@@ -107,7 +107,7 @@ def _residue(effect: Effect, history: History, policy: Policy) -> Residue:
         number=effect.call + 1,
         operation=effect.full,
         ref=effect.ref,
-        amount=effect.amount,
+        amount=effect.amount if isinstance(effect.amount, int) else None,
         key=effect.key,
         effect_class=int(effect.cls),
         named=policy.accepts(fates_of(history).of(effect)),

@@ -1,0 +1,336 @@
+"""Match an undo in an observed service with its step, and work out how much of it the undo gives back.
+
+`UndoMatcher.match` alone decides which step that is. `UndoMatcher.reference` is only recorded with the
+arguments, where it tells a retry from a new call, so stored plans depend on it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from decimal import Decimal
+from typing import Any, Final, NamedTuple
+
+from sagaproof._inject.attempts import current_attempt
+from sagaproof._model.cached import cached
+from sagaproof._model.effect import Amount, Record, likeness
+from sagaproof._model.matching import without_numbers
+from sagaproof._model.mentions import mentions, words_of
+from sagaproof._wire.endpoints import REF, Endpoint
+from sagaproof._wire.messages import Response
+from sagaproof._wire.normalize import leaves, plain
+from sagaproof._wire.request_terms import LIKE_AN_ID, Terms, simplest
+from sagaproof._world.delivery import Undone
+
+NOTHING_LEFT: Final = "<nothing>"
+"""The reference in an undo whose step has no effect to compensate."""
+
+PARTS_DONE: Final = "compensated by"
+"""The field of a row with the calls that have succeeded, while others of its compensation are missing."""
+
+AMOUNT_LEFT: Final = "amount left"
+"""The field of a row whose amount has been given back only in part."""
+
+_ROUNDING: Final = Decimal("1e-9")
+"""The share of an amount by which parts that were computed as floats may miss it."""
+
+_Rows = Mapping[str, Record]
+
+
+class Reference(NamedTuple):
+    """The reference of the object of an undo. Unless it `is_named` in the request, it is a guess."""
+
+    value: str | None
+    is_named: bool
+
+
+@dataclass(eq=False)
+class ObservedStep:
+    """A write that the saga has requested, with or without effect.
+
+    `keys` are those of its rows, also after they are dropped. A batch has several. Once an undo has given
+    back an amount, `measure` is the argument that holds it, `whole` the step's amount and `left` the rest.
+    """
+
+    operation: str
+    fields: Mapping[str, Any]
+    args: Record
+    is_upsert: bool
+    response: Response | None = None
+    ref: str | None = None
+    keys: list[str] = field(default_factory=list)
+    measure: str | None = None
+    whole: Amount = 0
+    left: Amount = 0
+
+    @classmethod
+    def of(cls, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> ObservedStep:
+        """Return a requested step. The caller of a method may change the objects that it has passed."""
+        sent = fields if endpoint.route.method else plain(fields)
+        return cls(endpoint.operation.name, sent, args, endpoint.is_upsert)
+
+    @cached
+    def terms(self) -> Terms:
+        """Its arguments, as they were sent."""
+        return Terms.of(self.fields)
+
+    @cached
+    def _shown(self) -> dict[str, Amount]:
+        """The amounts in the response that describes a new object. Other responses may show a balance."""
+        if self.response is None or self.ref is None or self.ref in self.terms.names.values():
+            return {}
+        return Terms.of(self.response.decoded()).amounts
+
+    def has_amount(self, name: str) -> bool:
+        """Whether it has moved an amount of this name. `PUT /stock/mug {"count": 5}` only sets one."""
+        return not self.is_upsert and (name in self.terms.amounts or name in self._shown)
+
+    def due(self, name: str, offered: Amount) -> Amount:
+        """Return what is left of an amount."""
+        if self.measure is not None:
+            return self.left
+        # `charge(amount=300)` may respond with `amount: 310`, which includes a tax.
+        if name not in self.terms.amounts or self._shown.get(name) == offered:
+            return self._shown[name]
+        return self.terms.amounts[name]
+
+    def take(self, name: str, offered: Amount, *, is_open: bool) -> Amount:
+        """Count as much of an amount as is left against this step, and return the excess."""
+        if self.measure is None:
+            self.whole = self.due(name, offered)
+            self.measure, self.left = name, self.whole if is_open else 0
+        if abs(Decimal(self.left - offered)) <= self.whole * _ROUNDING:
+            offered = self.left
+        taken = min(offered, self.left)
+        self.left = simplest(self.left - taken)
+        return simplest(offered - taken)
+
+
+class Match(NamedTuple):
+    """The step that an undo is meant for, and the `others` of the same object that it has yet to take back.
+
+    A step `is_open` if it has an effect that still needs this undo. `measure` is the argument with the amount
+    that is `offered`, if the step has such an amount too.
+    """
+
+    step: ObservedStep
+    is_open: bool
+    measure: str | None
+    offered: Amount
+    others: list[ObservedStep]
+    is_blind: bool
+    """Whether the service cannot tell which step is meant, and so applies the amount in any case."""
+
+    @property
+    def is_exact(self) -> bool:
+        """Whether it gives back what is left of its step."""
+        if self.measure is None or not self.is_open:
+            return self.is_open
+        return self.step.due(self.measure, self.offered) == self.offered
+
+    def preview(self) -> Undone | None:
+        """Return what the undo is bound to before it is applied."""
+        if self.step.keys:
+            return Undone(self.step.keys[-1])
+        return Undone(None) if self.is_blind else None
+
+    def give_back(self) -> tuple[Undone, list[ObservedStep]]:
+        """Count the undo against its step. Return what it did, and the open steps that it has changed."""
+        step, name = self.step, self.measure
+        if not step.keys:
+            return Undone(None, self.offered, out_of=0), []
+        key, changed = step.keys[-1], [step] if self.is_open else []
+        if name is None:  # without an amount, it gives back all that is left
+            rest, step.left = step.left, 0
+            return Undone(key, rest, step.whole) if rest else Undone(key), changed
+        before = step.due(name, self.offered) if self.is_open else 0
+        excess = step.take(name, self.offered, is_open=self.is_open)
+        # `spend(m, 100); spend(m, 200); award(m, 300)` takes back both steps.
+        for other in self.others:
+            if excess and other.has_amount(name) and other.measure in {None, name}:
+                was_given = 0 if other.measure is None else other.whole - other.left
+                excess = other.take(name, excess, is_open=True)
+                other.whole = simplest(other.left + was_given)  # what its own undos have to add up to
+                changed.append(other)
+        return Undone(key, simplest(before - step.left + excess), step.whole), changed
+
+
+class UndoMatcher:
+    """The steps of one run in one service."""
+
+    def __init__(self, *, is_activities: bool) -> None:
+        self._is_activities = is_activities
+        self._steps: list[ObservedStep] = []
+        self._by_row: dict[str, ObservedStep] = {}
+        self._activities: list[tuple[str, Record]] = []
+        """The name and the arguments of each activity that was called as a step, with or without effect."""
+
+    def requested(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> None:
+        """Note that the saga has sent a call as a step."""
+        name = endpoint.operation.name
+        if self._is_activities and not endpoint.undoes:
+            self._activities.append((name, args))
+        if endpoint.write is not None and endpoint.write.undos:
+            self._steps.append(ObservedStep.of(endpoint, fields, args))
+
+    def was_requested(self, operation: str, args: Record) -> bool:
+        """Whether this run has sent a call as a step."""
+        return any((step.operation, step.args) == (operation, args) for step in self._steps)
+
+    def applied(self, step: ObservedStep) -> None:
+        """Note that a step has written its rows. It takes the place of its request."""
+        request = (step.operation, step.args)
+        for key in step.keys:
+            earlier = self._by_row.get(key)
+            if earlier is not None and earlier is not step:
+                earlier.keys.remove(key)
+                if not earlier.keys:
+                    self._steps.remove(earlier)
+            self._by_row[key] = step
+        self._steps = [one for one in self._steps if one.keys or (one.operation, one.args) != request]
+        self._steps.append(step)
+
+    def rows_with(self, key: str) -> list[str]:
+        """Return the keys of all rows of the call that wrote one."""
+        return self._by_row[key].keys if key in self._by_row else [key]
+
+    # The step
+
+    def match(
+        self, undo: Endpoint, fields: Mapping[str, Any], reference: Reference, rows: _Rows
+    ) -> Match | None:
+        """Return the step that an undo is meant for. It may have failed, or be compensated already."""
+        sent = plain(fields)
+        terms = Terms.of(sent)
+        steps = [step for step in self._steps if step.operation in undo.operation.undoes]
+        if reference.is_named:
+            steps = [step for step in steps if step.keys and step.ref == reference.value]
+        else:
+            steps = [step for step in steps if self._may_be_meant(step, undo, terms, reference)]
+        if not steps:
+            return None
+
+        def is_open(step: ObservedStep) -> bool:
+            row = rows.get(step.keys[-1]) if step.keys else None
+            return row is not None and undo.operation.name not in row.get(PARTS_DONE, ())
+
+        def rank(match: Match) -> tuple[object, ...]:
+            step = match.step
+            alike = None if reference.is_named else terms.likeness(step.terms)
+            detail = None if reference.is_named else likeness(step.fields, sent)
+            return alike, match.is_open, match.is_exact, bool(step.keys), detail
+
+        matches = []
+        for step in reversed(steps):  # of equal steps, a rollback gets to the latest first
+            measure = _measure(step, undo, terms)
+            is_blind = measure is not None and terms.names_only_a_holder(step.terms)
+            matches.append(
+                Match(step, is_open(step), measure, terms.amounts.get(measure or "", 0), [], is_blind)
+            )
+        best = max(matches, key=rank)
+        others = (one for one in matches if one is not best and one.is_open and one.measure is not None)
+        return best._replace(others=[one.step for one in others if rank(one)[0] == rank(best)[0]])
+
+    def _may_be_meant(self, step: ObservedStep, undo: Endpoint, terms: Terms, reference: Reference) -> bool:
+        """Whether an undo that has no id of a step may be meant for this one."""
+        if terms.contradicts(step.terms):
+            return False
+        if terms.shared_names(step.terms):
+            return True
+        # `withdraw(source="a")` and `deposit(target="b")` are two steps, although each undoes the other.
+        if undo.write is not None and terms.is_unrelated_to(step.terms):
+            return False
+        # `hold(order)` has returned an id, and `release(hold=order)` passes something else for it.
+        # An activity may look its object up by anything that it is given.
+        return step.ref is None or step.ref == reference.value or self._is_activities
+
+    # The reference
+
+    def is_amount(self, name: str) -> bool:
+        """Whether a step has an amount of this name, so that the same argument of an undo holds no id."""
+        return name in Terms.of({name: 0}).amounts and any(step.has_amount(name) for step in self._steps)
+
+    def reference(
+        self,
+        undo: Endpoint,
+        fields: Mapping[str, Any],
+        args: Record,
+        rows: _Rows,
+        exchanges: Collection[tuple[Mapping[str, Any], Response]],
+    ) -> Reference:
+        """Return the reference of an undo that has no known id. `exchanges` are the calls so far."""
+        values = dict(leaves(plain(fields)))
+        steps = [row for row in rows.values() if row["operation"] in undo.operation.undoes]
+        steps = [row for row in steps if AMOUNT_LEFT not in row]
+        if (unknown := self._unknown_id(steps, values, exchanges)) is not None:
+            return Reference(unknown, is_named=True)
+        if self._is_activities:
+            return Reference(self._closest(undo, steps, args), is_named=False)
+        for row in reversed(steps):
+            given = dict(leaves(row["arguments"]))
+            shared = given.keys() & values.keys()
+            if all(given[name] == values[name] for name in shared) and bool(shared or not values):
+                return Reference(row[REF], is_named=False)
+        # None means that the undo names nothing, like that of a failed step, which has returned no id.
+        return Reference(None if None in fields.values() else _argument_as_id(steps, values), is_named=False)
+
+    def _unknown_id(
+        self,
+        rows: list[Record],
+        values: Mapping[str, str],
+        exchanges: Collection[tuple[Mapping[str, Any], Response]],
+    ) -> str | None:
+        """Return the id with which an undo names its object, if no call of this run took or returned it."""
+        refs = [str(row[REF]) for row in rows if row[REF] is not None]
+        ids = [
+            value
+            for name, value in values.items()
+            if LIKE_AN_ID.fullmatch(value) and not self.is_amount(name)
+        ]
+        if not refs or not ids:
+            return None
+        known = words_of([(plain(fields), plain(response.decoded())) for fields, response in exchanges])
+        known |= words_of(self._activities)
+        if (attempt := current_attempt.get()) is not None:
+            known |= words_of(attempt.workflow_id)
+        unknown = [value for value in ids if not mentions(known, value)]
+        # A bare number or UUID may be anything, such as an amount or a key. `hold_999` is like `hold_1`.
+        forms = {form for form in map(without_numbers, refs) if any(map(str.isalpha, form))}
+        for value in unknown:
+            if without_numbers(value) in forms or (self._is_activities and len(values) == 1):
+                return value
+        return None
+
+    def _closest(self, undo: Endpoint, rows: list[Record], args: Record) -> str | None:
+        """Return the reference of the step whose arguments are most like those of a compensating activity."""
+        if not rows:
+            return None
+        closest = max(reversed(rows), key=lambda row: likeness(row["arguments"], args))
+        requested = (step for name, step in self._activities if name in undo.operation.undoes)
+        if any(likeness(step, args) > likeness(closest["arguments"], args) for step in requested):
+            return NOTHING_LEFT  # it is meant for a step that failed, or that is compensated already
+        return None if closest[REF] is None else str(closest[REF])
+
+
+def _measure(step: ObservedStep, undo: Endpoint, terms: Terms) -> str | None:
+    """Return the argument of an undo that holds the amount of its step. It has the same name in both."""
+    if undo.is_upsert or undo.route.method in {"PUT", "DELETE"}:
+        return None  # `DELETE /holds/7?quantity=2` changes nothing when it is repeated
+    shared = [name for name in terms.amounts if step.has_amount(name)]
+    if step.measure is not None:
+        return step.measure if step.measure in shared else None
+    # After `buy(price=5, quantity=3)`, `take_back(price=5, quantity=1)` gives back a part of the quantity.
+    differing = [name for name in shared if step.due(name, terms.amounts[name]) != terms.amounts[name]]
+    return next(iter(differing or shared), None)
+
+
+def _argument_as_id(rows: list[Record], values: Mapping[str, str]) -> str | None:
+    """Return an argument of a step that its undo passes in another field, instead of the step's reference."""
+    if any(row[REF] is None for row in rows):
+        return None
+    for row in reversed(rows):
+        given = dict(leaves(row["arguments"]))
+        for name, value in values.items():
+            if name not in given and value in given.values():
+                return value
+    return None
