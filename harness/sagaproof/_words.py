@@ -310,7 +310,7 @@ def role_of_argument(path: str) -> Role:
         return Role.KEY
     is_nested_option = any(_is(part, "meta(data)? headers options context") for part in holder.split("."))
     if is_nested_option or is_time_field(name) or _has(name, f"{_OPTIONS} unit_price"):
-        return Role.OPTION
+        return Role.KEY if is_id_field(name) else Role.OPTION
     if not is_id(name) and (_has(name, _AMOUNTS) or is_plural(name)):
         return Role.AMOUNT
     if _ends_with(re.sub(r" (id|number|no|name|code)$", "", _spaced(name)), _HOLDERS):

@@ -222,6 +222,38 @@ def test_an_amount_for_a_refused_step_is_wrong_unless_the_service_can_look_it_up
         assert_message(fixes_of(campaign)[0], "bank.give")
 
 
+@pytest.mark.parametrize(
+    ("arguments", "expected"),
+    [
+        ({"room": 101, "nights": 2}, set()),
+        ({"order": {"id": 7, "total": 30}}, set()),
+        ({"order_id": 7, "amount": 30}, TOO_MUCH),
+    ],
+)
+def test_a_number_that_only_describes_the_object_may_be_sent_again(arguments, expected):
+    assert problems(rolled_back([arguments], [arguments] * 2)) == expected
+
+
+def test_the_amounts_of_a_compensation_in_several_calls_are_not_added():
+    class Books(Bank):
+        def note(self, **arguments):
+            pass
+
+    def saga(bank):
+        bank.take(account="ann", amount=5)
+        try:
+            bank.finish()
+        except Exception:  # noqa: BLE001
+            bank.give(account="ann", amount=5)
+            bank.note(account="ann", amount=5)
+            return "compensated"
+        return "completed"
+
+    bank = observed(Books, name="bank", writes=[write("take", undo=["give", "note"]), write("finish")])
+    test = explore(saga=saga, systems=[bank], level="basic")(lambda: saga(Books()))
+    assert problems(explored(test, "bank.finish.1=422")) == set()
+
+
 def test_the_positions_of_a_plain_mock_are_not_compared():
     def saga(bank):
         bank.take("ann", 40)

@@ -40,8 +40,8 @@ from sagaproof._problems.fate_problems import (
     STEPS,
     Case,
     Row,
+    as_failed_undo,
     cause_in,
-    rows_of_rejected_undo,
 )
 from sagaproof._problems.misread_responses import escaped_parse_error, unchecked_write
 
@@ -276,8 +276,8 @@ class _Diagnosis:
         cause = cause.showing(*(self._cause(TRAITS[other].mistake or other, call) for other in others))
         for fate in self._fates_of([slug]):
             cause = cause.showing(self._look_up(STEPS, fate), self._causes.left_behind(fate))
-            if rows := rows_of_rejected_undo(fate):
-                cause = cause.showing(self._look_up(rows, fate))
+            if (plainer := as_failed_undo(fate, self._history)) is not None:
+                cause = cause.showing(self._look_up(STEPS, plainer))
         return cause
 
     @cached

@@ -7,10 +7,12 @@ from typing import Final, NamedTuple
 
 from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.analysis.crash import crash_after
-from sagaproof._checks.analysis.uncertainty import in_doubt, is_found, pivot_calls
+from sagaproof._checks.analysis.uncertainty import failed_at, in_doubt, is_found, pivot_calls
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.policy import Policy, needs_only_a_report
+from sagaproof._checks.fate.reasons import Why
 from sagaproof._checks.fate.record import Fate, Reason, Repeat, Visibility
+from sagaproof._checks.fate.visibility import Evidence
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._model.claim import Claim
 from sagaproof._model.fault_table import FAULTS
@@ -130,7 +132,8 @@ class Case:
         return only_looks_successful(self.history, self.cause()) and len(self.cause().arrivals) == 1
 
     def _of_same_undo(self) -> list[Fate]:
-        return [fate for fate in fates_of(self.history).left if fate.cause is self.cause()]
+        left = (self.fate if one.effect is self.fate.effect else one for one in fates_of(self.history).left)
+        return [fate for fate in left if fate.cause is self.cause()]
 
     def is_undo_logged(self) -> bool:
         """Whether a log record or an alert followed the failed compensation."""
@@ -297,14 +300,16 @@ def cause_in(rows: tuple[Row, ...], case: Case, causes: Causes) -> Cause:
     return cause
 
 
-def rows_of_rejected_undo(fate: Fate) -> tuple[Row, ...]:
-    """Return the rows for what an ineffective compensation also shows if it was rejected."""
-    undo = fate.cause
+def as_failed_undo(fate: Fate, history: History) -> Fate | None:
+    """Return the plainer fate of an effect whose ineffective compensation was also rejected."""
+    undo, effect = fate.cause, fate.effect
     if fate.reason is not Reason.UNDO_INEFFECTIVE or undo is None or undo.ok:
-        return ()
+        return None
     if undo.undoes is None or undo.undoes.call is None:
-        return ()
+        return None
     # `reverse(b); reverse(b)` may be meant for `a`, or may repeat the undo of `b` and so stop the rollback
     # before `a`. Both have the same history.
-    stopped = (Row(_ANY, _always, _M.ROLLBACK_STOPS, Case.cause),)
-    return FAILED_COMPENSATIONS if undo.undoes.call == fate.effect.call else stopped
+    reason = Reason.UNDO_FAILED if undo.undoes.call == effect.call else Reason.ROLLBACK_STOPPED
+    why, evidence = Why(reason, undo, failed_at(undo)), Evidence(history)
+    visibility, is_raised = evidence.visibility_of_step(effect, why), evidence.is_raised(effect, why)
+    return fate._replace(reason=reason, visibility=visibility, is_raised=is_raised)

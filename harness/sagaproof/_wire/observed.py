@@ -594,8 +594,8 @@ class ObservedSystem(System):
 
     def _has_effect_again(self, endpoint: Endpoint, match: Match, reference: Reference) -> bool:
         """Whether an undo changes something although nothing is left of its step."""
-        if match.measure is not None:
-            return match.offered > 0 and (bool(match.step.keys) or match.is_blind)
+        if match.pays_again(reference):
+            return True
         # A second refund pays twice. Deleting or cancelling an object that the path names does not.
         is_new_entry = _is_entry(endpoint) or self._has_new_id(endpoint.operation, reference.value)
         return reference.is_named and reference.value is not None and is_new_entry

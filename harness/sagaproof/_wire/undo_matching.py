@@ -20,6 +20,7 @@ from sagaproof._wire.endpoints import REF, Endpoint
 from sagaproof._wire.messages import Response
 from sagaproof._wire.normalize import leaves, plain
 from sagaproof._wire.request_terms import LIKE_AN_ID, Terms, simplest
+from sagaproof._words import is_money_field
 from sagaproof._world.delivery import Undone
 
 NOTHING_LEFT: Final = "<nothing>"
@@ -127,6 +128,16 @@ class Match(NamedTuple):
         if self.measure is None or not self.is_open:
             return self.is_open
         return self.step.due(self.measure, self.offered) == self.offered
+
+    def pays_again(self, reference: Reference) -> bool:
+        """Whether its amount is applied although nothing is left of its step."""
+        if self.measure is None or not self.offered:
+            return False
+        if self.is_blind or not self.step.keys:
+            return self.is_blind
+        # `cancel(room=101, nights=2)` and `cancel(order=Order(id=7, total=30))` only describe their object.
+        argument = self.measure.partition(".")[0]
+        return is_money_field(argument) or (reference.is_named and argument == self.measure)
 
     def preview(self) -> Undone | None:
         """Return what the undo is bound to before it is applied."""
@@ -316,6 +327,8 @@ def _measure(step: ObservedStep, undo: Endpoint, terms: Terms) -> str | None:
     """Return the argument of an undo that holds the amount of its step. It has the same name in both."""
     if undo.is_upsert or undo.route.method in {"PUT", "DELETE"}:
         return None  # `DELETE /holds/7?quantity=2` changes nothing when it is repeated
+    if any(len(write.undos) > 1 for write in undo.undoes):
+        return None  # `refund(amount=5); reverse_entry(amount=5)` together give back 5, not 10
     shared = [name for name in terms.amounts if step.has_amount(name)]
     if step.measure is not None:
         return step.measure if step.measure in shared else None
