@@ -37,6 +37,11 @@ class Field(NamedTuple):
         return self.system, self.table, self.key
 
     @property
+    def column(self) -> tuple[str, str, tuple[str, ...]]:
+        """The same field of any object."""
+        return self.system, self.table, self.path
+
+    @property
     def name(self) -> str:
         """The field of the row, or "" if the row as a whole comes or goes."""
         return self.path[0] if self.path else ""
@@ -94,6 +99,13 @@ def is_gone(info: TableInfo, row: Record | None) -> bool:
 def is_false_for_null(old: object, new: object) -> bool:
     """Whether a field that had no value is now false, which SQLite and MySQL store as 0."""
     return old is None and isinstance(new, int) and not new
+
+
+def amount_of(change: FieldChange) -> float:
+    """Return by how much a number has changed, or 0 for any other value."""
+    values = (change.before, change.after)
+    are_numbers = all(isinstance(one, int | float) and not isinstance(one, bool) for one in values)
+    return change.after - change.before if are_numbers else 0
 
 
 def is_back(old: object, new: object) -> bool:

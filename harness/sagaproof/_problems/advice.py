@@ -305,7 +305,9 @@ def _repeated_tool_call(operation: Operation, operations: Operations, conduct: C
 
 
 def _double_compensation(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
-    if takes_key(operation) and conduct.sent_key:
+    if operation.is_commit:
+        yield "Give back exactly the amount that the step took."
+    elif takes_key(operation) and conduct.sent_key:
         yield "Derive the key of {operations} from the id of the object to compensate, and from nothing else."
     elif takes_key(operation):
         yield "Send an idempotency key with {operations}, derived from the id of the object to compensate."
@@ -337,6 +339,9 @@ def _incomplete_compensation(
 
 
 def _wrong_target(operation: Operation, _operations: Operations, _conduct: Conduct) -> Iterator[str]:
+    if operation.is_commit:
+        yield "Give an amount back only if the commit that took it has succeeded, and to the same row."
+        return
     if FORWARDED not in operation.traits:
         yield _GENERAL[_M.WRONG_TARGET]
         return
@@ -350,6 +355,10 @@ def _ineffective_compensation(
 ) -> Iterator[str]:
     if conduct.rollback_raised:
         yield "Fix the line that raises, so that the rollback gets as far as compensating {operations}."
+    elif operation.is_commit:
+        yield "Give each row that the saga has changed the value that it had before."
+        yield """If a row is meant to end with another value, declare that with cancelled= in database(), or
+            list the column in ignore=."""
     elif operation.is_update:
         yield "Pass {operations} the id of the object, and the value that it had before the step."
         yield "Read that value only once, because a retry may find the new one."

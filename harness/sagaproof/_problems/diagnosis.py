@@ -59,6 +59,11 @@ def _was_cancelled(call: Call) -> bool:
     return not call.ok and (last.told is None or is_cancellation)
 
 
+def _is_side_effect(fate: Fate) -> tuple[bool, bool]:
+    """Rank the rows that another mistake may explain last: a missing rollback, or an undo that missed."""
+    return fate.is_abandoned, fate.reason is Reason.UNDO_MISDIRECTED
+
+
 def _is_write_or_stage(call: Call) -> bool:
     return call.operation.writes or call.operation.step != call.operation.full
 
@@ -161,8 +166,7 @@ class _Diagnosis:
         return self._cause(mistake, call, *unless)
 
     def _rows_left(self, fates: Sequence[Fate]) -> Cause:
-        # The check names the first row, but the lack of a rollback may explain that one.
-        return self._look_up(COMMITS, min(fates, key=lambda fate: fate.is_abandoned))
+        return self._look_up(COMMITS, min(fates, key=_is_side_effect))
 
     def _wrong_rows(self, call: Call | None) -> Cause:
         """Explain why the rows of a saga that completed differ from those of the fault-free run."""

@@ -279,10 +279,15 @@ COMMITS: Final = (
     Row({_R.UNDO_FAILED}, lambda case: case.cause().operation.is_commit, _SILENT, Case.cause,
         (_M.ROWS_LEFT,)),
     Row(_ANY, Case.has_crashed_after_step, _M.FORGOTTEN_AFTER_CRASH, Case.step, (_M.ROWS_LEFT,)),
-    Row(_ANY - {_R.NEVER_TRIED}, lambda case: case.fate.visibility is Visibility.RAISED,
+    Row(_ANY, lambda case: needs_only_a_report(case.fate) and case.fate.visibility is Visibility.RAISED,
         _M.MISSING_ESCALATION, Case.step, (_M.ROWS_LEFT,)),
+    Row({_R.RESTORED_TOO_EARLY}, _always, _M.WRONG_ORDER, Case.cause),
+    Row({_R.UNDO_INEFFECTIVE}, _always, _M.INEFFECTIVE_COMPENSATION, Case.cause),
+    Row({_R.UNDO_INCOMPLETE}, _always, _M.INCOMPLETE_COMPENSATION, Case.cause),
+    Row({_R.UNDO_EXCESSIVE}, _always, _M.DOUBLE_COMPENSATION, Case.cause),
+    Row({_R.UNDO_MISDIRECTED}, _always, _M.WRONG_TARGET, Case.cause, (_M.INEFFECTIVE_COMPENSATION,)),
     # Restoring the rows would give back what the pivot has paid out.
-    Row(_ANY, lambda case: case.applied_pivot() is not None, _M.MISSING_ESCALATION, Case.applied_pivot),
+    Row(_ANY, Case.is_past_pivot, _M.MISSING_ESCALATION, Case.applied_pivot),
     Row(_ANY, _always, _M.ROWS_LEFT, Case.step),
 )
 # fmt: on
@@ -298,7 +303,8 @@ def cause_in(rows: tuple[Row, ...], case: Case, causes: Causes) -> Cause:
         return causes.duplicate(call, fate.repeat)
     unless = [*row.unless, *(mistake for when, mistake in row.unless_when if when(case))]
     cause = causes.at(row.mistake, call, *unless)
-    if rows is COMMITS and row.at is not Case.step and row.mistake is not _SILENT:
+    is_failed_read = fate.reason is Reason.UNDO_FAILED and not call.operation.writes
+    if is_failed_read or (rows is COMMITS and row.at is not Case.step and row.mistake is not _SILENT):
         return cause.showing(causes.left_behind(fate))
     if row.mistake is Mistake.INCOMPLETE_COMPENSATION:
         by_lost_key = mentions(words_of(call.first.args), fate.effect.key) and not call.effects

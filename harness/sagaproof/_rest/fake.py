@@ -12,8 +12,9 @@ from sagaproof._model.operation import Operation
 from sagaproof._rest.objects import CREATED_AT, as_uuid, seeds, selected
 from sagaproof._rest.operations import is_recorded, operations_for
 from sagaproof._rest.routes import Kind, Route, collection_of
+from sagaproof._wire.request_terms import Terms
 from sagaproof._words import is_plural, is_undo, words_of
-from sagaproof._world.delivery import Delivery, Handled
+from sagaproof._world.delivery import Delivery, Handled, Undone
 from sagaproof._world.operation import Declared, Refusal
 from sagaproof._world.system import System
 from sagaproof._world.table import Table
@@ -88,7 +89,19 @@ class RestFake(System):
         """Process a call. One that is delayed may reach another process than the one that decoded it."""
         if delivery.operation not in self._declared:
             self.declare(delivery.request.order)
-        return super().handle(delivery)._replace(wire=delivery.request)
+        handled = super().handle(delivery)._replace(wire=delivery.request)
+        if handled.changes and self._declared[delivery.operation].operation.undoes:
+            return handled._replace(undone=self._given_back(delivery.request.order))
+        return handled
+
+    def _given_back(self, order: Order) -> Undone | None:
+        """Return how much of its object's amount an undo such as `POST /charges/7/refund` names."""
+        row = self._row(order.route.collection, order.route.id)
+        offered, whole = Terms.of(order.fields).amounts, Terms.of(_public(row or {})).amounts
+        name = next((name for name in offered if name in whole), None)
+        if name is None or not is_recorded(order.route, order.fields):
+            return None
+        return Undone(None, offered[name], whole[name])
 
     def interpreted(self, route: Route, fields: Mapping[str, Any]) -> Route:
         """Return what a request means, given its fields and the objects that exist."""

@@ -215,7 +215,7 @@ class UndoMatcher:
         terms = Terms.of(sent)
         steps = [step for step in self._steps if step.operation in undo.operation.undoes]
         if reference.is_named:
-            steps = [step for step in steps if step.keys and step.ref == reference.value]
+            steps = [step for step in steps if _is_named(step, reference, terms)]
         else:
             steps = [step for step in steps if self._may_be_meant(step, undo, terms, reference)]
         if not steps:
@@ -321,6 +321,13 @@ class UndoMatcher:
         if any(likeness(step, args) > likeness(closest["arguments"], args) for step in requested):
             return NOTHING_LEFT  # it is meant for a step that failed, or that is compensated already
         return None if closest[REF] is None else str(closest[REF])
+
+
+def _is_named(step: ObservedStep, reference: Reference, undo: Terms) -> bool:
+    """Whether an undo has the reference of a step. A refused `POST /accounts/7/debit` has it in its request."""
+    if step.keys:
+        return step.ref == reference.value
+    return any(step.terms.names[path] == reference.value for path in undo.shared_names(step.terms))
 
 
 def _measure(step: ObservedStep, undo: Endpoint, terms: Terms) -> str | None:

@@ -295,9 +295,12 @@ class World:
             undoes=None if operation.is_commit else self._target(undoes),
             environment=again and not operation.keyed and not operation.undoes,
         )
-        if (undone := handled.undone) is not None:  # after a retry, it may be another step than expected
-            undoes = self.standing.bind_row(system.name, undone.row)
+        undone = handled.undone
+        if undone is not None and FORWARDED in operation.traits:
+            undoes = self.standing.bind_row(system.name, undone.row)  # after a retry, it may be another step
             effect = effect._replace(undoes=undoes.effect, amount=undone.amount, out_of=undone.out_of)
+        elif undone is not None and effect.undoes is not None:
+            effect = effect._replace(amount=undone.amount, out_of=undone.out_of)
         target = None if effect.undoes is None else self.standing.effects[effect.undoes]
         is_partial = target is not None and is_partial_restore(effect, target, operation, self.tables)
         at = self.clock.elapsed

@@ -143,6 +143,8 @@ def _rows(history: History, role: str) -> list[_Row]:
             continue
         before, after = (None if is_gone(info, one) else one for one in (change.before, change.after))
         row = rows.get(at) or _Row(info, change.key, before, before, {})
+        if row.after != before:  # someone else has changed it, on a connection that is not watched
+            row = row._replace(before=_rebased(row.before, row.after, before))
         if effect is None:
             row = row._replace(before=_rebased(row.before, before, after))
         else:

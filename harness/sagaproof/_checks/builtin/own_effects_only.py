@@ -31,7 +31,7 @@ class OwnEffectsOnly(Builtin):
         "cause",
         scope="saga",
         needs_journal=False,
-        rank=9,
+        rank=10,
         illustrates=Mistake.WRONG_TARGET,
     )
 

@@ -28,7 +28,7 @@ class UndoCanWork(Builtin):
         "cause",
         scope="saga",
         needs_journal=True,
-        rank=10,
+        rank=9,
         illustrates=Mistake.INEFFECTIVE_COMPENSATION,
     )
 

@@ -2,11 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from math import isclose
 from typing import NamedTuple
 
 from sagaproof._checks.fate.record import Reason
-from sagaproof._model.changes import Field, FieldChange, is_back, is_false_for_null, names_failure
+from sagaproof._model.changes import (
+    Field,
+    FieldChange,
+    amount_of,
+    field_changes,
+    is_back,
+    is_false_for_null,
+    names_failure,
+)
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import Call, History
 from sagaproof._model.point import Phase
@@ -38,22 +46,57 @@ def harmless_value(history: History, effect: Effect) -> Call | None:
 
 
 def outcome_of_reactions(history: History, effect: Effect) -> Outcome | None:
-    """Explain an update by what the saga wrote to its fields after the failure, if it wrote anything."""
+    """Explain an update or a commit by what the saga wrote to its fields after the failure, if anything."""
+    is_commit = history.operations[effect.full].is_commit
     for field in _left(history, effect):
-        reactions = list(_reactions(history, field))
-        if not reactions:
-            continue
-        last, wanted = reactions[-1]
-        if not last.ok:
-            return Outcome(Reason.UNDO_FAILED, last)
-        values = [write.change.before for write in history.field_writes[field]]
-        first_restore = next((call for call, change in reactions if is_back(values[0], change.after)), None)
-        if first_restore is last:
-            return Outcome(Reason.UNDO_INCOMPLETE, last)  # the service has ignored it
-        if first_restore is not None and wanted.after in values:
-            return Outcome(Reason.RESTORED_TOO_EARLY, first_restore)
-        if last.is_mark or not last.effects:
-            return Outcome(Reason.UNDO_INEFFECTIVE, last)
+        is_counter = is_commit and amount_of(_net(history, field))
+        outcome = _of_counter(history, field) if is_counter else _of_value(history, field)
+        if outcome is not None:
+            return outcome
+    return None
+
+
+def _of_value(history: History, field: Field) -> Outcome | None:
+    reactions = _reactions(history, field)
+    if not reactions:
+        return None
+    last, wanted = reactions[-1]
+    if not last.ok:
+        return Outcome(Reason.UNDO_FAILED, last)
+    values = [write.change.before for write in history.field_writes[field]]
+    first_restore = next((call for call, change in reactions if is_back(values[0], change.after)), None)
+    if first_restore is last:
+        return Outcome(Reason.UNDO_INCOMPLETE, last)  # the service has ignored it
+    if first_restore is not None and wanted.after in values:
+        return Outcome(Reason.RESTORED_TOO_EARLY, first_restore)
+    # A restore that has worked leaves only steps that the saga has not got to.
+    return Outcome(Reason.UNDO_INEFFECTIVE, last) if last.is_mark or not last.effects else None
+
+
+def _of_counter(history: History, field: Field) -> Outcome | None:
+    """Compare what the steps have added to a number in a database with what the reactions gave back."""
+    steps, reactions = [], []
+    for write in history.field_writes[field]:
+        if write.effect is not None:
+            call = history.calls[write.effect.call]
+            (steps if _is_step(history, call) else reactions).append((call, amount_of(write.change)))
+    if not steps:
+        return Outcome(Reason.UNDO_MISDIRECTED, reactions[-1][0])
+    if not reactions:
+        return _given_to_another(history, field, [amount for _, amount in steps])
+    last = reactions[-1][0]
+    taken = sum(amount for _, amount in steps)
+    if taken * (taken + sum(amount for _, amount in reactions)) <= 0:
+        return Outcome(Reason.UNDO_EXCESSIVE, last)
+    is_exact = all(any(isclose(-back, amount) for _, amount in steps) for _, back in reactions)
+    return None if is_exact else Outcome(Reason.UNDO_INCOMPLETE, last)
+
+
+def _given_to_another(history: History, field: Field, amounts: list[float]) -> Outcome | None:
+    for call in history.calls:
+        for change in call.first.sets if call.is_mark else ():
+            if change.field.column == field.column and -amount_of(change) in amounts:
+                return Outcome(Reason.UNDO_INEFFECTIVE, call)
     return None
 
 
@@ -61,31 +104,36 @@ def final_value_text(history: History, write: Call, effect: Effect) -> str:
     """Say how a field ends that an effect has changed and that a later write has set; "" if there is none."""
     named = {change.field for change in write.first.sets}
     for field in filter(named.__contains__, _left(history, effect)):
-        writes = history.field_writes[field]
-        return f"{'.'.join(field.path)} is {writes[-1].change.after!r}, not {writes[0].change.before!r}"
+        net = _net(history, field)
+        return f"{'.'.join(field.path)} is {net.after!r}, not {net.before!r}"
     return ""
+
+
+def _net(history: History, field: Field) -> FieldChange:
+    writes = history.field_writes[field]
+    return FieldChange(field, writes[0].change.before, writes[-1].change.after)
 
 
 def _left(history: History, effect: Effect) -> list[Field]:
     """Return the fields that an effect has changed, and that do not end as they began."""
-    return [
-        field
-        for field, writes in history.field_writes.items()
-        if any(write.effect is not None and write.effect.id == effect.id for write in writes)
-        and writes[0].change.before != writes[-1].change.after
-    ]
+    changed = (
+        one.field
+        for row in effect.changes
+        for one in field_changes(history.tables[effect.system, row.table], row)
+    )
+    nets = (_net(history, field) for field in changed if field.name)
+    return [net.field for net in nets if net.before != net.after]
 
 
-def _reactions(history: History, field: Field) -> Iterator[tuple[Call, FieldChange]]:
-    """Yield the restores and marks of a field since its last step, each with the change that it asks for."""
-    calls = sorted(history.calls, key=lambda call: call.arrivals[-1].position)
-    found = []
-    for call in calls:
+def _is_step(history: History, call: Call) -> bool:
+    return call.phase is Phase.FORWARD or history.is_routine(call)
+
+
+def _reactions(history: History, field: Field) -> list[tuple[Call, FieldChange]]:
+    """Return the restores and marks of a field since its last step, each with the change that it asks for."""
+    found: list[tuple[Call, FieldChange]] = []
+    for call in sorted(history.calls, key=lambda call: call.arrivals[-1].position):
         for change in call.first.sets:
-            if change.field != field:
-                continue
-            if call.phase is Phase.FORWARD or history.is_routine(call):
-                found.clear()
-            else:
-                found.append((call, change))
-    yield from found
+            if change.field == field:
+                found = [] if _is_step(history, call) else [*found, (call, change)]
+    return found

@@ -23,6 +23,8 @@ _LEAST: Final[dict[Reason | None, Visibility]] = {
     Reason.NEVER_TRIED: Visibility.ESCALATED,
     Reason.UNDO_INCOMPLETE: Visibility.ESCALATED,
     Reason.UNDO_INEFFECTIVE: Visibility.ESCALATED,
+    Reason.UNDO_EXCESSIVE: Visibility.ESCALATED,
+    Reason.UNDO_MISDIRECTED: Visibility.ESCALATED,
     Reason.RESTORED_TOO_EARLY: Visibility.ESCALATED,
     Reason.OVERWROTE: Visibility.ESCALATED,
     Reason.NOTHING_FAILED: Visibility.ESCALATED,

@@ -17,7 +17,9 @@ from sagaproof._checks.fate.interruptions import interrupted_at, is_unknown_to_m
 from sagaproof._checks.fate.record import Reason
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
+from sagaproof._model.event import GaveUp
 from sagaproof._model.history import Call, History
+from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
 
@@ -49,7 +51,7 @@ def why_step_remains(history: History, effect: Effect, *, is_temporary: bool, ha
     # A step that is reverted after a success has to be reverted after a failure too, pivot or not.
     if not is_temporary and (why := _no_way_back(history, effect)):
         return why
-    reacted = _reacted(history, effect)
+    reacted = _reacted(history, effect) or _failed_look_up(history, effect)
     if reacted is not None and reacted.reason is Reason.UNDO_FAILED:
         return reacted
     for undo in (*all_undos(history), *_marks(history)):
@@ -72,6 +74,19 @@ def _reacted(history: History, effect: Effect) -> Why | None:
     return Why(reason, write, failed_at(write) if reason is Reason.UNDO_FAILED else write.started)
 
 
+def _failed_look_up(history: History, effect: Effect) -> Why | None:
+    """Return the failed read with which a compensation begins, such as one to check the current status."""
+    gave_up_at = next((at for at, event in enumerate(history.events) if isinstance(event, GaveUp)), None)
+    failed = _failed_calls(history)
+    for read in failed:
+        is_in_rollback = read is not failed[0] or (gave_up_at is not None and gave_up_at < read.started)
+        if read.operation.writes or read.operation.system != effect.system or not is_in_rollback:
+            continue
+        if read.started > history.applied_at[effect.id] and mentions(words_of(read.first.args), effect.ref):
+            return Why(Reason.UNDO_FAILED, read, failed_at(read))
+    return None
+
+
 def _marks(history: History) -> list[Call]:
     return [call for call in history.calls if call.is_mark and not call.operation.is_commit]
 
@@ -90,7 +105,9 @@ def why_rows_remain(history: History, commit: Effect) -> Why:
         first_step = history.calls[history.residue[0].call]
         if why := _unrecorded(history, first_step):
             return why
-    return _never_tried(history, call)
+    if any(pivot.ok for pivot in pivot_calls(history)) and (why := _no_way_back(history, commit)):
+        return why
+    return _reacted(history, commit) or _never_tried(history, call)
 
 
 def _failed_call(history: History) -> Why | None:

@@ -62,7 +62,7 @@ class Course:
             for stretch in self._stretches:
                 if stretch.name in usual:
                     stretch.due = usual[stretch.name].copy()
-        self._failures = _failures(history)
+        self._failures = self._find_failures()
 
     def stretch_at(self, position: int) -> Stretch:
         """Return the stretch to which a position belongs."""
@@ -139,8 +139,26 @@ class Course:
                 if waiting:
                     turn.ended, turn.has_failed = position + 1, True
                 waiting.clear()
+                if isinstance(event, Redelivered):
+                    outside.has_failed = event.ending is None or event.ending.claim is not Claim.COMPLETED
                 # The saga may start again, and then all of its steps are due again.
                 outside = self._begin(position, Stretch(None, 0, end, has_failed))
+
+    def _find_failures(self) -> list[int]:
+        """Return the positions at which something went wrong that the saga may react to."""
+        history = self._history
+        failures = [at for at, relayed in history.failed_relays.items() if not relayed.was_resent]
+        if history.kinds & {GaveUp, Died, Restarted}:
+            events = enumerate(history.events)
+            failures += (at for at, event in events if isinstance(event, GaveUp | Died | Restarted))
+        for call in history.calls:
+            for arrival in call.arrivals:
+                if arrival.called.fault is None and arrival.told is not None and arrival.told.ok:
+                    continue
+                # If all ends well, a retry has dealt with it.
+                if not call.ok or self.stretch_at(arrival.position).has_failed:
+                    failures.append(arrival.position)
+        return failures
 
     def _begin(self, position: int, stretch: Stretch) -> Stretch:
         self._starts.append(position)
@@ -164,19 +182,3 @@ def _created_keys(history: History) -> frozenset[str]:
     return frozenset(
         change.key for effect in history.effects for change in effect.changes if change.before is None
     )
-
-
-def _failures(history: History) -> list[int]:
-    """Return the positions at which something went wrong that the saga may react to."""
-    failures = [at for at, relayed in history.failed_relays.items() if not relayed.was_resent]
-    if history.kinds & {GaveUp, Died, Restarted}:
-        failures += (
-            at for at, one in enumerate(history.events) if isinstance(one, GaveUp | Died | Restarted)
-        )
-    for call in history.calls:
-        if call.ok and history.claim is Claim.COMPLETED:
-            continue  # a retry has dealt with any failure
-        for arrival in call.arrivals:
-            if arrival.called.fault is not None or arrival.told is None or not arrival.told.ok:
-                failures.append(arrival.position)
-    return failures

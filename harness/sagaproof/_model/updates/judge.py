@@ -19,7 +19,7 @@ from sagaproof._model.event import Applied, Called, Wrote
 from sagaproof._model.history import History
 from sagaproof._model.interleaving import owners
 from sagaproof._model.updates.assumptions import with_assumed_values
-from sagaproof._model.updates.course import Course
+from sagaproof._model.updates.course import Course, Stretch
 from sagaproof._model.updates.roles import Judgement, Kind, Role, rewritten
 from sagaproof._model.updates.stacks import Match, Stacks
 from sagaproof._model.updates.writes import Retries, Write, changes_of, writes_of
@@ -65,8 +65,9 @@ class _Judge:
         self._stacks = Stacks()
         self._write_behind = {one.id: write for write in judgement.writes.values() for one in write.effects}
         self._rows = {one.field.row for write in judgement.writes.values() for one in write.sets}
-        self._rolled_back: set[Field] = set()
-        self._written_rows: set[tuple[str, str, str]] = set()
+        self._rolled_back: set[tuple[Stretch, Field]] = set()
+        self._committed: set[Field] = set()
+        """The fields of earlier commits, with or without effect."""
 
     def attempt(self, write: Write) -> None:
         """Decide what an attempt is, from what it asks for."""
@@ -90,8 +91,8 @@ class _Judge:
             # A step that changed nothing is dealt with now, and an equal restore is for an earlier one.
             stacks.remove(match for match in matches if all(one.effect is None for one in match.removed))
         if role.kind in {Kind.RESTORE, Kind.MARK}:
-            self._rolled_back.update(change.field for change in write.sets)
-        self._written_rows.update(change.field.row for change in write.sets)
+            stretch = self._course.stretch_at(write.position)
+            self._rolled_back.update((stretch, change.field) for change in write.sets)
 
     def apply(self, applied: Applied, *, is_own: bool) -> None:
         """Work out what an effect takes back. That of a late call may differ from what it was meant to."""
@@ -127,7 +128,8 @@ class _Judge:
     def _role(self, write: Write, matches: list[Match]) -> Role:
         course, position = self._course, write.position
         changed = {change.field for change in write.sets if change.before != change.after}
-        is_rolling_back = any(change.field in self._rolled_back for change in write.sets)
+        stretch = course.stretch_at(position)
+        is_rolling_back = any((stretch, change.field) in self._rolled_back for change in write.sets)
         if not is_rolling_back and course.takes_due(write, list(write.sets)):
             is_step = True
         elif matches:
@@ -137,8 +139,9 @@ class _Judge:
         if not is_step:
             return _role_of_reaction(matches)
         # status=locked ... status=open releases a lock. In two tool calls, these are two steps.
-        began = course.stretch_at(position).began
-        released = [one for one in matches if one.target.effect is not None and one.target.call >= began]
+        released = [
+            one for one in matches if one.target.effect is not None and one.target.call >= stretch.began
+        ]
         if changed and changed <= {match.field for match in released}:
             return _role_of_reaction(released)._replace(kind=Kind.RELEASE)
         return Role(Kind.STEP)
@@ -150,16 +153,29 @@ class _Judge:
         return any(call >= began and role.kind is Kind.RESTORE for call, role in roles.items())
 
     def _role_of_commit(self, write: Write, matches: list[Match]) -> Role:
-        """A commit has no request that shows its purpose, so it is a step unless a failure has preceded it."""
-        restored = [change for change in write.sets if any(change.field == one.field for one in matches)]
-        is_due = self._course.takes_due(write, restored)
-        if not self._course.is_after_failure(write.position):
+        """A commit may write many rows. Only those that earlier commits have written show its purpose."""
+        course = self._course
+        restored = {match.field for match in matches}
+        again = [change for change in write.sets if change.field in restored] or self._written_again(write)
+        self._committed.update(change.field for change in write.sets)
+        is_due = course.takes_due(write, again)
+        if not again or not course.is_after_failure(write.position):
             return Role(Kind.STEP)
         if matches:
             role = _role_of_reaction(matches)
             return role._replace(kind=Kind.RELEASE) if is_due else role
-        own = (change for change in write.sets if change.field.row in self._written_rows)
-        return Role(Kind.MARK if any(map(names_failure, own)) else Kind.STEP)
+        has_failed = course.stretch_at(write.position).has_failed or any(map(names_failure, again))
+        return Role(Kind.MARK if has_failed and not is_due else Kind.STEP)
+
+    def _written_again(self, write: Write) -> list[FieldChange]:
+        """Return the changes to a column that an earlier commit has set, and those that mark its rows."""
+        rows = {field.row for field in self._committed}
+        columns = {field.column for field in self._committed if field.name}
+        return [
+            change
+            for change in write.sets
+            if change.field.column in columns or (change.field.row in rows and names_failure(change))
+        ]
 
 
 def _role_of_reaction(matches: list[Match]) -> Role:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from math import isclose
 from typing import NamedTuple
 
-from sagaproof._model.changes import UNKNOWN, Field, FieldChange, is_back
+from sagaproof._model.changes import UNKNOWN, Field, FieldChange, amount_of, is_back
 
 
 @dataclass(slots=True, eq=False)
@@ -15,8 +15,7 @@ class Entry:
     """A write to one field. `call` is the position of its first attempt. Without `effect` it changed nothing."""
 
     call: int
-    before: object
-    after: object
+    change: FieldChange
     effect: int | None = None
 
 
@@ -49,7 +48,7 @@ class Stacks:
 
     def is_old_value(self, change: FieldChange, *, may_be_unknown: bool) -> bool:
         """Return whether a field has had a value before a write to it. That of a mock `may_be_unknown`."""
-        replaced = [entry.before for entry in self._entries.get(change.field, ())]
+        replaced = [entry.change.before for entry in self._entries.get(change.field, ())]
         earlier = [*self._values.get(change.field, ())[:-1], *replaced]
         return change.after in earlier or (may_be_unknown and UNKNOWN in earlier)
 
@@ -60,17 +59,15 @@ class Stacks:
 
     def add_request(self, call: int, change: FieldChange) -> None:
         """Add a step that may fail or change nothing. A saga may restore it all the same."""
-        self._entries.setdefault(change.field, []).append(
-            Entry(call, self.value_before(change), change.after)
-        )
+        self._entries.setdefault(change.field, []).append(Entry(call, change))
 
     def add_effect(self, call: int, effect: int, changes: Sequence[FieldChange]) -> None:
         """Add what a call has changed, in place of its request."""
         self._fields_left[effect] = len(changes)
-        for field, before, after in changes:
-            entries = self._entries.setdefault(field, [])
+        for change in changes:
+            entries = self._entries.setdefault(change.field, [])
             entries[:] = [entry for entry in entries if entry.call != call or entry.effect is not None]
-            entries.append(Entry(call, before, after, effect))
+            entries.append(Entry(call, change, effect))
 
     def matches(self, changes: Iterable[FieldChange], *, by_amount: bool) -> list[Match]:
         """Return what these changes would take back. With `by_amount`, numbers are counters."""
@@ -79,7 +76,7 @@ class Stacks:
             entries = self._entries.get(change.field)
             if not entries:
                 continue
-            if by_amount and _is_number(change.before) and _is_number(change.after):
+            if by_amount and amount_of(change):
                 match = _by_amount(change, entries)
             else:
                 match = _by_value(change, entries)
@@ -104,7 +101,7 @@ class Stacks:
 def _by_value(change: FieldChange, entries: list[Entry]) -> Match | None:
     if change.after == UNKNOWN:
         return None
-    fitting = [at for at, entry in enumerate(entries) if is_back(entry.before, change.after)]
+    fitting = [at for at, entry in enumerate(entries) if is_back(entry.change.before, change.after)]
     if not fitting:
         return None
     return Match(change.field, entries[fitting[-1]], entries[fitting[-1] :], entries[fitting[0] :])
@@ -112,21 +109,12 @@ def _by_value(change: FieldChange, entries: list[Entry]) -> Match | None:
 
 def _by_amount(change: FieldChange, entries: list[Entry]) -> Match | None:
     """Match a counter. After `80 -> 30 -> 10`, a change to 60 takes back the first write alone."""
-    amount = change.after - change.before
-    opposite = [entry for entry in entries if _amount(entry) * amount < 0]
-    equal = [entry for entry in opposite if isclose(-_amount(entry), amount)]
+    amount = amount_of(change)
+    opposite = [entry for entry in entries if amount_of(entry.change) * amount < 0]
+    equal = [entry for entry in opposite if isclose(-amount_of(entry.change), amount)]
     if equal:
         return Match(change.field, equal[-1], equal[-1:], equal)
     by_value = _by_value(change, entries)
     if by_value is None and opposite:  # it gives back a part, or too much
         return Match(change.field, opposite[-1], [], opposite)
     return by_value
-
-
-def _amount(entry: Entry) -> float:
-    before, after = entry.before, entry.after
-    return after - before if isinstance(before, int | float) and isinstance(after, int | float) else 0
-
-
-def _is_number(value: object) -> bool:
-    return isinstance(value, int | float) and not isinstance(value, bool)

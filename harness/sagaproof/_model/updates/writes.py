@@ -6,7 +6,7 @@ from collections.abc import Hashable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from sagaproof._model.changes import UNKNOWN, Field, FieldChange, field_changes
+from sagaproof._model.changes import Field, FieldChange, field_changes
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect, Record
 from sagaproof._model.event import Applied, Called, GaveUp
@@ -45,12 +45,13 @@ def writes_of(history: History) -> dict[int, Write]:
     """Return the attempts of a run by position."""
     writes = [write for call in history.calls if call.sets_fields for write in _attempts(history, call)]
     writes.sort(key=lambda write: write.position)
-    known: dict[tuple[str, str], dict[Field, object]] = {}
+    changed: dict[tuple[str, str], dict[Field, None]] = {}
     for write in writes:
-        for change in _applied(history, write):
-            known.setdefault(write.subject, {}).setdefault(change.field, change.before)
+        if write.operation.restores is not None:
+            fields = (change.field for change in _applied(history, write))
+            changed.setdefault(write.subject, {}).update(dict.fromkeys(fields))
     for write in writes:
-        write.sets = _requested(history, write, known.get(write.subject, {}))
+        write.sets = _requested(history, write, list(changed.get(write.subject, ())))
     return {write.position: write for write in writes}
 
 
@@ -89,23 +90,22 @@ def _applied(history: History, write: Write) -> list[FieldChange]:
     return changes_of(history, write.effects[0]) if write.effects else []
 
 
-def _requested(history: History, write: Write, known: Mapping[Field, object]) -> tuple[FieldChange, ...]:
-    """Return what an attempt asks for. `known` has the fields of its object that any attempt has changed."""
+def _requested(history: History, write: Write, fields: list[Field]) -> tuple[FieldChange, ...]:
+    """Return what an attempt asks for. `fields` are those of its object that any attempt has changed."""
     called, operation = write.called, write.operation
-    if called.sets or operation.restores is None:
+    if operation.restores is None:
         return called.sets
-    # A request that fails or changes nothing shows its values only in its arguments.
-    fields = dict(known)
     if operation.field_to_restore is not None:
         table, name = operation.restores
-        fields = {Field(operation.system, table, write.subject[1], (name,)): UNKNOWN}
+        fields = [Field(operation.system, table, write.subject[1], (name,))]
+    # A request that fails or changes nothing shows its values only in its arguments.
     arguments = dict(_named_values(called.args))
-    sets = {
-        one: FieldChange(one, known.get(one, UNKNOWN), arguments[one.path[-1]])
-        for one in fields
-        if one.path and one.path[-1] in arguments
-    }
-    sets |= {change.field: change for change in _applied(history, write)}
+    sets = {change.field: change for change in _applied(history, write)}
+    for one in fields:
+        if one not in sets and one.path and one.path[-1] in arguments:
+            value = arguments[one.path[-1]]
+            changes = history.field_writes.get(one)
+            sets[one] = FieldChange(one, changes[0].change.before if changes else value, value)
     return tuple(sets.values())
 
 
@@ -149,6 +149,8 @@ class Retries:
         if latest or failed is None or failed.has_succeeded or _request(failed) != _request(write):
             return None
         if failed.called.key != write.called.key and (may_restore or self._overlap(failed, write)):
+            return None
+        if may_restore and GaveUp in map(type, self._history.events[failed.position : write.position]):
             return None
         # status=open -> timeout; status=open -> ok; raises the timeout. To this saga, the step has failed.
         if may_restore and write.has_succeeded and self._ends_saga(failed, write):
