@@ -107,6 +107,8 @@ class AgentMachine(AgentRules):
         allow_hosts: Globs of real hosts that may be reached.
         claim: Translates the result of the saga into a reported outcome, as in `@explore`.
         world_invariants: Functions of the world that must hold after each turn of the agent and at rest.
+        world_state: Returns the data that a failed saga has to restore, like `state` in `@explore`. It may
+            take the world.
         independent: Steps whose compensations may run in any order, as in `@explore`.
         checks: Custom checks, in addition to the built-in ones.
         skip_checks: Built-in checks to omit, each with a reason.
@@ -133,7 +135,8 @@ class AgentMachine(AgentRules):
     dialects: ClassVar[Mapping[str, DialectSpec]] = {}
     allow_hosts: ClassVar[Sequence[str]] = ()
     claim: ClassVar[Callable[[Any], object] | None] = None
-    world_invariants: ClassVar[Sequence[Callable[[WorldHandle], object]]] = ()
+    world_invariants: ClassVar[Sequence[Callable[..., object]]] = ()
+    world_state: ClassVar[Callable[..., object] | None] = None
     independent: ClassVar[Sequence[str | tuple[str, str]]] = ()
     checks: ClassVar[Sequence[Check]] = ()
     skip_checks: ClassVar[Mapping[str, str]] = {}

@@ -13,7 +13,6 @@ from sagaproof._api.pytest_compat import current_call
 from sagaproof._api.registry import SystemSpec
 from sagaproof._checks.campaign_check import Check
 from sagaproof._drivers.tool_dispatcher import FedSaga
-from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Called
 from sagaproof._model.script import Script
 from sagaproof._sometimes.protocol import Sometimes
@@ -30,7 +29,7 @@ def explore(
     *,
     saga: Callable[..., Any] | str | None = None,
     claim: Callable[..., object] | None = None,
-    invariants: Iterable[Callable[[WorldHandle], object]] = (),
+    invariants: Iterable[Callable[..., object]] = (),
     independent: Iterable[str | tuple[str, str]] = (),
     attempts: Mapping[str, int] | None = None,
     checks: Iterable[Check] = (),
@@ -49,6 +48,7 @@ def explore(
     saga_call: int | None = None,
     no_leftovers: Mapping[str, Sequence[str]] | None = None,
     compare_runs: bool = False,
+    state: Callable[..., object] | None = None,
     **options: Unpack[ExploreOptions],
 ) -> Callable[[Callable[P, object]], Callable[P, None]]: ...
 def explore(
@@ -57,7 +57,7 @@ def explore(
     *,
     saga: Callable[..., Any] | str | None = None,
     claim: Callable[..., object] | None = None,
-    invariants: Iterable[Callable[[WorldHandle], object]] = (),
+    invariants: Iterable[Callable[..., object]] = (),
     independent: Iterable[str | tuple[str, str]] = (),
     attempts: Mapping[str, int] | None = None,
     checks: Iterable[Check] = (),
@@ -76,6 +76,7 @@ def explore(
     saga_call: int | None = None,
     no_leftovers: Mapping[str, Sequence[str]] | None = None,
     compare_runs: bool = False,
+    state: Callable[..., object] | None = None,
     **options: Unpack[ExploreOptions],
 ) -> Any:
     """Run the saga of a test under each plan of faults, and fail the test if a check is violated.
@@ -99,7 +100,8 @@ def explore(
             for failure. If all its parameters are keyword-only, it gets those arguments of `saga` instead,
             also after an exception: `lambda *, order: order.status == "paid"`.
         invariants: Functions of the world that must hold at the end of each run. Each returns a bool or a
-            message, or asserts.
+            message, or asserts. One with several parameters, or only keyword-only ones, gets `world`,
+            `outcome` and the test's fixtures by name.
         independent: Steps whose compensations may run in any order: an operation glob, or a pair of globs
             for only the order between those two.
         attempts: The expected total number of attempts of a call, by operation glob: `{"billing.*": 4}`. The
@@ -135,6 +137,9 @@ def explore(
             an exception nor a log record excuses such a write.
         compare_runs: Whether to apply the rules of the audit too, as a test from `init --from-test` does. At
             level basic, they decide whether a saga may return after a failure. It needs pytest and `saga`.
+        state: Returns the data that a failed saga has to leave as it found it, apart from what it reports:
+            `lambda shop: shop.stock`. Its parameters name fixtures of the test, or `world`. What it shows
+            outranks what the requests to a mock suggest.
         **options: The options of the campaign, below. pytest's command line overrides them, and they override
             `[tool.sagaproof]`.
 

@@ -18,6 +18,7 @@ from sagaproof._api.options import (
     validate,
 )
 from sagaproof._api.registry import SystemSpec
+from sagaproof._checks.builtin.no_silent_residue import NoSilentResidue
 from sagaproof._checks.builtin.retry_budgets import RetryBudgets
 from sagaproof._checks.campaign_check import CampaignCheck, Check
 from sagaproof._checks.protocol import RunCheck
@@ -59,7 +60,7 @@ class Exploration:
     options: Options = field(default_factory=Options)
     saga: FunctionType | Route | CeleryTask | WorkflowClass | None = None
     claim: Callable[[Any], object] | None = None
-    invariants: tuple[Callable[[WorldHandle], object], ...] = ()
+    invariants: tuple[Callable[..., object], ...] = ()
     independent: tuple[str | tuple[str, str], ...] = ()
     attempts: Mapping[str, int] = field(default_factory=dict)
     checks: tuple[Check, ...] = ()
@@ -78,11 +79,13 @@ class Exploration:
     saga_call: int | None = None
     no_leftovers: Mapping[str, Sequence[str]] = field(default_factory=dict)
     compare_runs: bool = False
+    state: Callable[..., object] | None = None
 
     def __post_init__(self) -> None:
         self._check_comparison()
         self._check_saga_call()
         self._check_redelivery()
+        self._check_state()
         if bool(self.scripts) != (self.agent is not None):
             raise UsageError(
                 "scripts= and agent= must be used together",
@@ -120,6 +123,22 @@ class Exploration:
             problem, advice = f"compare_runs={self.compare_runs!r} is not valid", "Pass True or False."
         elif self.saga is None or isinstance(self.saga, WorkflowClass):
             problem, advice = "compare_runs= needs a function, a task or a route as saga=", "Remove it."
+        else:
+            return
+        raise UsageError(problem, where=self.name, advice=advice)
+
+    def _check_state(self) -> None:
+        if self.state is None:
+            return
+        if not callable(self.state):
+            problem = f"state= is a {type(self.state).__name__}, which is not callable"
+            advice = "Give a function of the test's fixtures: state=lambda shop: shop.stock."
+        elif inspect.iscoroutinefunction(self.state):
+            problem = "state= is an async function"
+            advice = "Write it with `def`, and read the attributes of the fixtures."
+        elif NoSilentResidue.slug in self.skip_checks:
+            problem = f"state= has no effect, because the check {NoSilentResidue.slug} is skipped"
+            advice = "Remove one of the two."
         else:
             return
         raise UsageError(problem, where=self.name, advice=advice)

@@ -27,6 +27,7 @@ _NOT_APPLIED: Final = {
     "saga_call": _USE_EXPLORE,
     "no_leftovers": _USE_EXPLORE,
     "invariants": "Name it world_invariants: Hypothesis uses invariants for its own.",
+    "state": "Name it world_state.",
     "redeliver": "The rule repeat_call repeats tool calls.",
     "allow_fixtures": "A machine takes no fixtures. Prepare each run in set_up.",
     "runs": _BUDGET,
@@ -44,7 +45,15 @@ _NOT_APPLIED: Final = {
 
 _OPTIONS: Final = frozenset({"promote", *(option.name for option in CAMPAIGN_OPTIONS)})
 _HYPOTHESIS: Final = frozenset({"settings", *inspect.signature(settings).parameters} - {"parent"})
-_OWN_ATTRIBUTES: Final = ("tools", "irreversible", "world_invariants", "options", "scenario", "set_up")
+_OWN_ATTRIBUTES: Final = (
+    "tools",
+    "irreversible",
+    "world_invariants",
+    "world_state",
+    "options",
+    "scenario",
+    "set_up",
+)
 _SETTINGS: Final = frozenset({*ARGUMENTS, *_OWN_ATTRIBUTES, *_OPTIONS, *_HYPOTHESIS})
 _ASSERTIONS: Final = frozenset({"invariants", "world_invariants", "checks"})
 """The settings that must not be ignored: a machine would pass although the user's own assertion fails."""
@@ -63,6 +72,7 @@ def exploration_of_machine(machine: Any, base: type) -> Exploration:
     arguments = {
         name: getattr(machine, name) for name in ARGUMENTS if name in declared and hasattr(base, name)
     }
+    arguments["state"] = machine.world_state
     options = {name: value for name, value in machine.options.items() if name != "promote"}
     validate(options, where)
     options = {name: value for name, value in options.items() if not _is_ignored(name, value)}
@@ -178,7 +188,14 @@ def _misnamed(machine: type, base: type) -> Iterator[tuple[str, Any, str]]:
         if not similar or isinstance(value, property):
             continue
         (meant,) = similar
-        if inspect.isfunction(value) and meant not in {"set_up", "agent", "recover", "claim"}:
+        if inspect.isfunction(value) and meant not in {
+            "set_up",
+            "agent",
+            "recover",
+            "claim",
+            "state",
+            "world_state",
+        }:
             continue  # a helper method, since no other setting is a function
         yield name, value, meant
 

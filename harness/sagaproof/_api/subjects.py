@@ -32,6 +32,7 @@ from sagaproof._drivers.protocol import Driver
 from sagaproof._drivers.tool_dispatcher import FedDriver
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.script import OPAQUE, Script
+from sagaproof._run.named_arguments import Fixtures, fixtures_in, no_fixtures
 from sagaproof._search.no_leftovers import NoLeftovers
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.subject import Subject
@@ -86,7 +87,8 @@ def subject_of_test(
         if exploration.saga_call is not None:
             host.choose_call(exploration.saga_call)
         driver, claim = host.driver, host.claim
-    return _subject(exploration, name, driver, world, options, claim=claim, host=host)
+    fixtures = fixtures_in(arguments) if runs is None else runs.fixture
+    return _subject(exploration, name, driver, world, options, claim=claim, host=host, fixtures=fixtures)
 
 
 def subject_of_scenario(scenario: Scenario) -> Subject:
@@ -122,6 +124,7 @@ def _subject(
     *,
     claim: Callable[[Any], object] | None,
     host: HostedTest | None = None,
+    fixtures: Fixtures = no_fixtures,
 ) -> Subject:
     known = world.state.systems
     checks = _checks(exploration)
@@ -144,6 +147,8 @@ def _subject(
         host=host,
         patterns=patterns,
         warnings=tuple(setting_warnings(exploration, checks, options, restarts=driver.restarts)),
+        state=exploration.state,
+        fixtures=fixtures,
     )
 
 

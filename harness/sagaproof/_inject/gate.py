@@ -147,6 +147,8 @@ class Gate:
     ) -> Reply:
         """Admit, resolve and reply without releasing the lock, unless the caller has to wait."""
         _refuse_finalizer(delivery)
+        if self.world.watch is not None:
+            self.world.watch.refuse_call(f"{system.name}.{delivery.operation}")
         self.step()
         self._deliver_events()
         with self._lock:
@@ -169,6 +171,8 @@ class Gate:
         A caller that `awaits` its response has to await `step_async` first.
         """
         _refuse_finalizer(delivery)
+        if self.world.watch is not None:
+            self.world.watch.refuse_call(f"{system.name}.{delivery.operation}")
         if not awaits:
             self.step()
         self._deliver_events()

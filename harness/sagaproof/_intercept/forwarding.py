@@ -7,8 +7,8 @@ import inspect
 import io
 import socket
 import ssl
-from collections.abc import Callable
-from contextlib import closing
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
 from contextvars import ContextVar
 from functools import cache
 from typing import Any, Final, NoReturn, TypeAlias
@@ -64,6 +64,19 @@ def forward(send: Send, request: Request) -> Response | Failure:
     if state.refused:
         raise NotMocked(str(request.target))
     return outcome
+
+
+@contextmanager
+def unintercepted() -> Iterator[None]:
+    """Let the code inside reach the user's mocks directly, and no other machine, as a backend does."""
+    state = _Forward("")
+    token = _current.set(state)
+    _in_flight.append(state)
+    try:
+        yield
+    finally:
+        _in_flight.remove(state)
+        _current.reset(token)
 
 
 def _means_unmocked(error: BaseException | None) -> bool:

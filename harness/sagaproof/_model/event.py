@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from decimal import Decimal
 from typing import Any, Literal, NamedTuple, TypeAlias
 
 from sagaproof._model.claim import Claim, Ending, ErrorLink
@@ -13,6 +14,8 @@ from sagaproof._model.point import Phase, Point
 
 Hint: TypeAlias = Literal["", "readOnlyHint", "idempotentHint"]
 RetriedBy: TypeAlias = Literal["", "sdk", "transport", "framework"]
+Shown: TypeAlias = int | float | Decimal | str | None
+"""A value in the state of `state=`: a number, the text of anything else, or None if it is missing."""
 
 
 class Called(NamedTuple):
@@ -132,6 +135,27 @@ class Wrote(NamedTuple):
     system: str
     change: Change
     cause: str = ""
+
+
+class Shift(NamedTuple):
+    """A change at one `path` of the state. For an `item` of a list or a set, the values are its counts."""
+
+    path: str
+    item: str
+    before: Shown
+    after: Shown
+
+
+class StateChanged(NamedTuple):
+    """The state of `state=` changed: during a call, or between two if `call` is None.
+
+    It `is_foreign` if the saga is not to blame, as for another writer or a duplicate by the network.
+    """
+
+    at: float
+    call: int | None
+    shifts: tuple[Shift, ...]
+    is_foreign: bool = False
 
 
 class ConcurrentWrite(NamedTuple):
@@ -405,6 +429,7 @@ Event: TypeAlias = (
     | Responded
     | InvariantFailed
     | Wrote
+    | StateChanged
     | ConcurrentWrite
     | StoreWrite
     | RecordDamaged

@@ -26,6 +26,7 @@ from sagaproof._model.event import (
     RecordDamaged,
     Redelivered,
     Relayed,
+    StateChanged,
     StoreWrite,
     Together,
     ToolRequested,
@@ -41,6 +42,7 @@ from sagaproof._model.plan import Injection, Plan
 from sagaproof._model.point import Phase
 from sagaproof._model.reversal import Reversals, is_complete
 from sagaproof._model.script import Script
+from sagaproof._model.shown_state import NOT_SHOWN, ShownState, shown_state
 from sagaproof._model.timestamps import (
     Drift,
     same_request,
@@ -307,6 +309,11 @@ class History:
         """For each compensated effect, the effects that undid it or deleted its resource."""
         return self._reversals.undone_by
 
+    @cached
+    def shown(self) -> ShownState:
+        """What the state of `state=` says about the effects. It outranks their requests."""
+        return shown_state(self.events, self.calls, self.effects) if StateChanged in self.kinds else NOT_SHOWN
+
     def is_settled(self, system: str, table: str, key: str) -> bool:
         """Return whether a row no longer counts: a reversed entry, its reversal, or deleted content."""
         return (system, table, key) in self._reversals.settled_rows
@@ -314,7 +321,7 @@ class History:
     def is_undone(self, effect: Effect) -> bool:
         """Return whether an effect was compensated, in full if amounts are known, and not redone."""
         undos = self.undone_by.get(effect.id)
-        if not undos:
+        if not undos or effect.id in self.shown.remaining:
             return False
         # Reversing a compensation puts its effect back in place.
         undos = [undo for undo in undos if not self.is_undone(undo)]
@@ -342,8 +349,9 @@ class History:
             if effect.cls < EffectClass.REVERSIBLE or effect.environment:
                 continue
             # A mail has been sent even if its row is gone.
-            if effect.cls is EffectClass.IRREVERSIBLE or (
-                self._traces.shows(effect) and not self._was_back(effect)
+            is_certain = effect.cls is EffectClass.IRREVERSIBLE or effect.id in self.shown.remaining
+            if is_certain or (
+                effect.id not in self.shown.gone and self._traces.shows(effect) and not self._was_back(effect)
             ):
                 remaining.append(effect)
         if len(remaining) < 2:
@@ -374,6 +382,8 @@ class History:
         """How the final rows of services differ from the initial ones, apart from the environment."""
         not_steps = {name for name, operation in self.operations.items() if not _is_step(operation)}
         changed = differences(self.events, self.tables, not_steps)
+        if self.shown.gone:
+            changed = [row for row in changed if row.effect not in self.shown.gone]
         excused = set(self._reversals.settled_rows)
         for effect in self.effects:
             if effect.environment:

@@ -23,6 +23,7 @@ from sagaproof._model.event import (
     Rejected,
     Responded,
     Rested,
+    StateChanged,
     Switched,
     Together,
     Wrote,
@@ -62,6 +63,8 @@ def owners(history: History) -> list[int]:
             found.append(of_call.setdefault(event.call, running))
         elif isinstance(event, (*_OF_A_CALL, Applied)):
             found.append(of_call[event.effect.call if isinstance(event, Applied) else event.call])
+        elif isinstance(event, StateChanged):
+            found.append(0 if event.call is None else of_call[event.call])
         elif isinstance(event, Finished | Blocked):
             found.append(event.saga)
         else:
@@ -118,6 +121,8 @@ def _part(history: History, owned: list[int], number: int) -> Saga:
             events.append(event)
         elif owner == number and not isinstance(event, Choice | Switched | Together):
             events.append(numbering.apply(event))
+        elif isinstance(event, StateChanged):
+            events.append(event._replace(call=None, is_foreign=True))
         elif isinstance(event, Applied):
             events += (Wrote(event.at, event.effect.system, change) for change in event.effect.changes)
     positions.append(len(events))
@@ -158,7 +163,7 @@ class _Numbering:
             new = self._effects[effect.id] = len(self._effects)
             call, undoes = self.calls[effect.call], self._effects.get(effect.undoes)
             return event._replace(effect=effect._replace(id=new, call=call, undoes=undoes))
-        if isinstance(event, _OF_A_CALL):
+        if isinstance(event, (*_OF_A_CALL, StateChanged)):
             return event._replace(call=self.calls[event.call])
         return Ended(event.at, self._ending(event.ending)) if isinstance(event, Finished) else event
 

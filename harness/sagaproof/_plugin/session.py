@@ -55,6 +55,7 @@ from sagaproof._plugin.reports import (
     summarize_campaign,
     summary_lines,
 )
+from sagaproof._plugin.state_hint import state_hints
 from sagaproof._printable import printable
 from sagaproof._report.build.scenario import build
 from sagaproof._report.json_file import as_json
@@ -310,6 +311,7 @@ class PytestSession:
             comparison.add_to(campaign)
             Collector(campaign).add(*comparison.notices())
         Collector(campaign).note(*fixture_warnings(exploration, item.fixturenames))
+        Collector(campaign).note(*state_hints(item, exploration, subject.systems, campaign))
         Collector(campaign).add(*skipped_checks(exploration.skip_checks))
         return campaign
 

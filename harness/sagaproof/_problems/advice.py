@@ -305,6 +305,9 @@ def _repeated_tool_call(operation: Operation, operations: Operations, conduct: C
 
 
 def _double_compensation(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
+    if conduct.overshot:
+        yield "Let {operations} take back exactly what its step changed, and compensate each step only once."
+        return
     if takes_key(operation) and conduct.sent_key:
         yield "Derive the key of {operations} from the id of the object to compensate, and from nothing else."
     elif takes_key(operation):
@@ -317,6 +320,14 @@ def _double_compensation(operation: Operation, _operations: Operations, conduct:
             yield """Only the service can prevent a second delivery by the network; to accept that risk,
                 exclude the fault `again`."""
     yield "Compensate each step only once."
+
+
+def _wrong_target(_operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
+    if not conduct.overshot:
+        yield _GENERAL[_M.WRONG_TARGET]
+        return
+    yield "Call {operations} only for a step that took effect, and let it change only what that step changed."
+    yield "After a timeout or a 5xx, look the step up first."
 
 
 def _incomplete_compensation(
@@ -399,6 +410,9 @@ def _shares_route(one: Operation, other: Operation) -> bool:
 
 
 def _missing_compensation(operation: Operation, operations: Operations, conduct: Conduct) -> Iterator[str]:
+    if conduct.outside_calls:
+        yield "Take that change back when the saga fails. If it may stay, leave it out of state=."
+        return
     undos = [
         f"{other.full} ({other.vendor.route})" if other.vendor else other.full
         for other in sorted(operations.values(), key=lambda one: _shares_route(one, operation))
@@ -485,6 +499,7 @@ _SPECIFIC: Final[dict[str, Callable[[Operation, Operations, Conduct], Iterator[s
     _M.DUPLICATE_WRITE: _duplicate_write,
     _M.REPEATED_TOOL_CALL: _repeated_tool_call,
     _M.DOUBLE_COMPENSATION: _double_compensation,
+    _M.WRONG_TARGET: _wrong_target,
     _M.INCOMPLETE_COMPENSATION: _incomplete_compensation,
     _M.INEFFECTIVE_COMPENSATION: _ineffective_compensation,
     _M.UNKNOWN_OUTCOME: _unknown_outcome,

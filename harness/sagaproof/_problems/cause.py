@@ -57,6 +57,9 @@ class Conduct(NamedTuple):
         by_lost_key: Whether a compensation named the key of its step, and the service found nothing.
         escalated: Whether it sent an alert.
         rollback_raised: Whether its own code raised before it could call a compensation.
+        overshot: Whether the state shows that a compensation changed more than its step had, and no
+            repetition of its request is to blame.
+        outside_calls: Whether the state shows a change that no call made.
     """
 
     repeat: Repeat | None = None
@@ -72,6 +75,8 @@ class Conduct(NamedTuple):
     by_lost_key: bool = False
     escalated: bool = False
     rollback_raised: bool = False
+    overshot: bool = False
+    outside_calls: bool = False
 
 
 class Cause(NamedTuple):

@@ -17,7 +17,8 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import EffectClass
-from sagaproof._problems.cause import Cause, Causes
+from sagaproof._model.shown_state import Cause as Shows
+from sagaproof._problems.cause import Cause, Causes, Conduct
 from sagaproof._problems.misread_responses import escaped_parse_error, only_looks_successful
 
 
@@ -168,6 +169,10 @@ class Case:
         is_refused = not cause.effects and in_doubt(history, cause, history.ended_at) is None
         return is_refused and self.is_doubt_open()
 
+    def shows(self, cause: Shows) -> bool:
+        """Whether the record is that of such a change in the state of `state=`."""
+        return bool(self.fate.shown) and self.fate.shown[0].cause is cause
+
     def is_past_pivot(self) -> bool:
         """Whether something irreversible has happened, and the effect was not simply passed over."""
         return self.applied_pivot() is not None and self.fate.reason is not Reason.NEVER_TRIED
@@ -226,6 +231,11 @@ FAILED_COMPENSATIONS: Final = (
 )
 
 STEPS: Final = (
+    # The state shows a change that belongs to no step.
+    Row(_ANY, lambda case: case.shows(Shows.TOO_MUCH), _M.DOUBLE_COMPENSATION, Case.step),
+    Row(_ANY, lambda case: case.shows(Shows.STRAY_UNDO), _M.WRONG_TARGET, Case.step,
+        (_M.INEFFECTIVE_COMPENSATION,)),
+
     # The effect is only wrong because of how or when the saga ended.
     Row({_R.AFTER_THE_END}, Case.is_in_test_body, _M.WRITE_AFTER_FAILURE, Case.step),
     Row({_R.AFTER_THE_END}, _always, _M.RESUMED_AFTER_ROLLBACK, Case.step),
@@ -291,6 +301,12 @@ def cause_in(rows: tuple[Row, ...], case: Case, causes: Causes) -> Cause:
         return causes.duplicate(call, fate.repeat)
     unless = [*row.unless, *(mistake for when, mistake in row.unless_when if when(case))]
     cause = causes.at(row.mistake, call, *unless)
+    is_sent_once = len(call.arrivals) == 1 and call.first.fault is None
+    if (case.shows(Shows.TOO_MUCH) and is_sent_once) or case.shows(Shows.STRAY_UNDO):
+        return cause._replace(conduct=cause.conduct._replace(overshot=True))
+    if case.shows(Shows.OWN_CODE):
+        # The call only says when it happened.
+        return Cause(cause.mistake, unless=cause.unless, conduct=Conduct(outside_calls=True))
     if row.mistake is Mistake.INCOMPLETE_COMPENSATION:
         by_lost_key = mentions(words_of(call.first.args), fate.effect.key) and not call.effects
         return cause._replace(conduct=cause.conduct._replace(rejected=not call.ok, by_lost_key=by_lost_key))

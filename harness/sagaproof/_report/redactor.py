@@ -11,12 +11,13 @@ from dataclasses import replace
 from typing import Any, Final, Self, TypeVar
 
 from sagaproof._checks.fate.derive import share_fates
-from sagaproof._model.event import Applied, Called
+from sagaproof._model.event import Applied, Called, Shift
 from sagaproof._model.field_paths import read_path
 from sagaproof._model.finding import Finding
 from sagaproof._model.history import History
 from sagaproof._model.notice import Notice
 from sagaproof._model.redacted_names import shown_names, with_shown_names
+from sagaproof._model.state_wording import without_secrets
 from sagaproof._report.cutting import cut, cut_text
 from sagaproof._report.formatting import to_json_value
 from sagaproof._search.campaign import Campaign
@@ -32,7 +33,7 @@ _PROSE_MAX: Final = 20_000
 
 _LABELS: Final = ("name", "key")
 _USER_DATA: Final = frozenset(
-    {"args", "body", "record", "before", "after", "key", "text", "detail", "error", "raised"}
+    {"args", "body", "record", "before", "after", "key", "text", "detail", "error", "raised", "path", "item"}
 )
 """The fields of events, and of the tuples inside them, that come from the user's code."""
 
@@ -208,6 +209,8 @@ class Redactor:
             return event
         if not hasattr(event, "_fields"):
             return tuple(map(self._event, event))
+        if isinstance(event, Shift):
+            event = without_secrets(event, self._names)
         fields = zip(event._fields, event, strict=True)
         return type(event)(
             *(self.data(self._cut(v)) if name in _USER_DATA else self._event(v) for name, v in fields)

@@ -28,10 +28,12 @@ from sagaproof._run.crash.real_crash import RealCrash
 from sagaproof._run.drive import ReadClaim
 from sagaproof._run.effective_script import FaultFreeRuns
 from sagaproof._run.environment import Environment, Limits, Notes, Observer
-from sagaproof._run.invariants import Invariant, check_system_invariants, check_user_invariants
+from sagaproof._run.invariants import Invariant, by_name, check_system_invariants, check_user_invariants
 from sagaproof._run.late_errors import report_late_errors
+from sagaproof._run.named_arguments import Fixtures, no_fixtures
 from sagaproof._run.rollback_errors import rollback_error
 from sagaproof._run.stale_conversation import StaleConversation, require_same_requests
+from sagaproof._run.state_reader import StateFunction, watch_state
 from sagaproof._run.supervisor import Supervisor
 from sagaproof._run.unintercepted_writes import Bypasses
 from sagaproof._run.unmodelled import UnmodelledRequests, note_parse_error
@@ -51,6 +53,7 @@ class Runner:
 
     `invariants` are checked at the end of each run, `turn_invariants` after each turn of a script. With
     `real`, a crash kills a forked process. With `host`, each run takes place inside a fresh copy of a test.
+    `state` and the invariants get their arguments from `fixtures`.
     """
 
     def __init__(
@@ -61,6 +64,8 @@ class Runner:
         claim: ReadClaim = None,
         invariants: Iterable[Invariant] = (),
         turn_invariants: Iterable[Invariant] = (),
+        state: Callable[..., object] | None = None,
+        fixtures: Fixtures = no_fixtures,
         limits: Limits = _LIMITS,
         hosts: Mapping[str, tuple[str, ...]] | None = None,
         allow_hosts: Iterable[str] = (),
@@ -77,8 +82,9 @@ class Runner:
         self.unmodelled: UnmodelledRequests | None = None
         """If this is set, `NotModelled` is not raised, but yields a history that `is_aborted`."""
         self._claim = claim
-        self._invariants = tuple(invariants)
-        self._turn_invariants = tuple(turn_invariants)
+        self._invariants = tuple(by_name(one, fixtures) for one in invariants)
+        self._turn_invariants = tuple(by_name(one, fixtures) for one in turn_invariants)
+        self._state = None if state is None else StateFunction(state, fixtures, has_real_crashes=real)
         self._sites = sites
         self._observer = observer
         self._env = Environment(world, limits, hosts, allow_hosts, observer, make_dispatcher=dispatcher)
@@ -433,11 +439,13 @@ class Runner:
         self.runs += 1
         state, kills = world.state, self._kills(gate.plan)
         strict, entry = (False, None) if host is None else (host.is_strict, host.address)
+        read_state_at_rest = watch_state(self._state, world, is_set_up=strict)
         with env.dispatcher.observing(strict=strict, entry=entry), (kills and self._real) or nullcontext():
             if script.name in self._serial:
                 gate.disable_faults()  # until the set-up is over
             with env.databases.watching(), env.contained(gate) as refused:
                 supervisor.run()
+            read_state_at_rest()
             plan = gate.plan  # that of a live run has grown
             ended_at = state.clock.elapsed
             check_system_invariants(world)

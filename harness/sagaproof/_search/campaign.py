@@ -202,6 +202,7 @@ class Campaign:
     `seconds` is real time. `notices` has the notes, gaps and harness errors. `warnings` has the smallest run
     that shows each surfaced failure. `sample` is set for an `AgentMachine`, and `engine` for a workflow with
     activities. `rows` has the unmerged rows of the failure table, each with its script.
+    `unverified_steps` are the operations whose compensations count only because their requests match.
     """
 
     name: str
@@ -224,6 +225,7 @@ class Campaign:
     sample: Sample | None = None
     engine: str = ""
     rows: list[tuple[str, Row]] = field(default_factory=list)
+    unverified_steps: frozenset[str] = frozenset()
 
     @property
     def runs(self) -> int:

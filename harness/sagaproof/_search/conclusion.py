@@ -55,6 +55,7 @@ class Conclusion:
         collector.add(*self._judge.sometimes.gaps())
         self._report_untested()
         self._report_uncalled(facts)
+        self._report_state()
 
     def conclude_replay(self, plan: Plan, *, compared: bool) -> None:
         """Record the findings of a single replayed plan, without checking completeness."""
@@ -79,6 +80,7 @@ class Conclusion:
             facts, self._evaluator.candidates.excluded, self._judge.sometimes.conclude(facts)
         )
         self._report_uncalled(facts)
+        self._report_state()
 
     def conclude_campaign_checks(self) -> None:
         """Record the verdicts and findings of the checks that compare runs."""
@@ -136,6 +138,18 @@ class Conclusion:
         is_whole = bool(campaign.settings.faults) and not is_cut
         systems = self._worker.runner.world.state.systems.values()
         self._collector.add(*uncalled_services(systems, facts.called, is_whole=is_whole))
+
+    def _report_state(self) -> None:
+        """Record what the state of `state=` has not shown."""
+        coverage = self._evaluator.coverage
+        if self._subject.state is None or coverage.has_state_changed:
+            self._campaign.unverified_steps = coverage.unverified_steps()
+        elif not self._campaign.errors:
+            text = (
+                "no run changed what state= returns, so it verified nothing. Check that it reads the objects "
+                "that the saga's calls change, and not a copy"
+            )
+            self._collector.add(Notice("unchecked", "unchanged state", text))
 
     def _report_untested(self) -> None:
         """Report skipped plans or, after a complete search, the compensations that never ran."""

@@ -108,6 +108,8 @@ class Consequences:
 
     def is_undone(self, effect: Effect) -> bool:
         """Whether nothing is left of a step after the first attempt."""
+        if any(stray.step == effect.id for stray in self.first.shown.strays):
+            return False
         is_step = effect.cls > EffectClass.CONVERGENT and not self.first.operations[effect.full].escalates
         return effect not in self.first.residue if is_step else self.first.is_undone(effect)
 

@@ -9,10 +9,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
 from sagaproof._checks.analysis.agent_steps import steps_of
+from sagaproof._model.event import StateChanged
 from sagaproof._model.history import Call, History
 from sagaproof._model.notice import Notice
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase
+from sagaproof._search.verified_undos import compensated_steps
 
 UNDO_NEVER_RUN: Final = "undo-never-run"
 """The name under which messages and planted bugs refer to a compensation that never ran."""
@@ -30,9 +32,14 @@ class Coverage:
         self._tools_called: set[str] = set()
         self._tools_undoable: set[str] = set()
         self._tools_undone: set[str] = set()
+        self._compensated_steps: set[tuple[str, bool]] = set()
+        self.has_state_changed = False
+        """Whether any run has changed the state of `state=`."""
 
     def add(self, history: History) -> None:
         """Add one run."""
+        self._compensated_steps.update(compensated_steps(history))
+        self.has_state_changed |= StateChanged in history.kinds
         undoable = {call.index for call in _before_pivot(history)}
         for index in undoable:
             full = history.calls[index].operation.full
@@ -56,6 +63,13 @@ class Coverage:
         self._tools_called |= later._tools_called
         self._tools_undoable |= later._tools_undoable
         self._tools_undone |= later._tools_undone
+        self._compensated_steps |= later._compensated_steps
+        self.has_state_changed |= later.has_state_changed
+
+    def unverified_steps(self) -> frozenset[str]:
+        """Return the operations that were compensated, although no run has shown the result of that."""
+        steps = self._compensated_steps
+        return frozenset(name for name, _ in steps if (name, True) not in steps)
 
     def lacks_compensation(self, history: History) -> bool:
         """Return whether a run applied a reversible operation that no run has compensated."""

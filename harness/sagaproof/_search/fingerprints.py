@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Hashable, Mapping
+from decimal import Decimal
 from itertools import pairwise
 from typing import Any, NamedTuple
 
@@ -25,6 +27,7 @@ from sagaproof._model.event import (
     Responded,
     Restarted,
     Sent,
+    StateChanged,
     StoreWrite,
     ToolReturned,
     Woke,
@@ -91,6 +94,8 @@ def signature(history: History, *, faulted_in: History | None = None, full: bool
         elif isinstance(event, Responded):
             if (event.call, event.point) not in faulted:
                 seen.append((event.call, *_response_fingerprint(event, history)))
+        elif isinstance(event, StateChanged):
+            seen.append((event.call, event.is_foreign, _amounts(event)))
         else:
             part = _event_fingerprint(event)
             if part is not None:
@@ -241,6 +246,17 @@ def _event_fingerprint(event: Event) -> Hashable:
         case _:
             pass
     return part
+
+
+def _amounts(event: StateChanged) -> Hashable:
+    """Count the changes of the state by what they add. Paths and other values may have ids or times."""
+    amounts: Counter[Hashable] = Counter()
+    for _, _, before, after in event.shifts:
+        if isinstance(before, int | Decimal) and isinstance(after, int | Decimal):
+            amounts[after - before] += 1
+        else:
+            amounts[before is None, after is None] += 1
+    return frozenset(amounts.items())
 
 
 def _message_fingerprint(event: Sent | Notified | HandlerReturned) -> tuple[Hashable, ...]:

@@ -16,6 +16,7 @@ from sagaproof._checks.fate.policy import Caveat, Policy, Suspicion
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._checks.protocol import Facts, RunCheck, RunName, State, Verdict, verdict_of
 from sagaproof._checks.rules.scope import Ruled, is_compared, is_left_to_rules, with_rollback_as_failure
+from sagaproof._checks.shown_verdicts import is_shown_by_state, with_shown_state
 from sagaproof._model.event import Responded
 from sagaproof._model.history import History, amended
 from sagaproof._model.interleaving import Saga, is_preempted, sagas_of
@@ -67,6 +68,7 @@ class Judge:
     ) -> None:
         self._ruled = ruled if settings.level == "basic" else None
         self.policy = policy_of(settings)
+        self._secret_names = settings.redact
         self.best_effort = BestEffort(settings.best_effort)
         checks = [self._with_policy(check) for check in settings.profile.select(checks)]
         self._checks = tuple(check for check in checks if isinstance(check, RunCheck))
@@ -104,6 +106,8 @@ class Judge:
         warnings = []
         for slug, cause in zip(list(own), self.diagnose(history, own), strict=True):
             traits = TRAITS.get(slug)
+            if is_shown_by_state(own[slug], history):
+                continue  # the rules know only the requests
             if traits is None or (traits.shows != "leftover" and traits.mistake != cause.mistake):
                 continue
             if (cause.mistake, cause.step) in self._ruled.judged:
@@ -170,7 +174,7 @@ class Judge:
             if verdict.state is State.HELD:
                 passed.append(check.slug)
             elif verdict.state is State.VIOLATED and not is_excused(history, check, verdict):
-                violations[check.slug] = verdict
+                violations[check.slug] = with_shown_state(verdict, view, self._secret_names)
         slugs = frozenset(passed)  # most runs share one of a few such sets
         slugs = self._interned.setdefault(slugs, slugs)
         if violations:

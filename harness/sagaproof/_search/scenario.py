@@ -44,6 +44,7 @@ class Scenario:
         dialects: The vendor APIs that systems speak, as in `@explore`.
         saga: As in `@explore`: what `body` calls or starts, such as a Temporal workflow. `module:name` is
             imported only when the scenario runs.
+        state: As in `@explore`: returns the data that a failed saga has to restore. It may take the world.
     """
 
     name: str
@@ -54,7 +55,7 @@ class Scenario:
     recover: Callable[[WorldHandle], Any] | None = None
     scripts: tuple[Script, ...] = (OPAQUE,)
     claim: Callable[[Any], object] | None = None
-    invariants: tuple[Callable[[WorldHandle], object], ...] = ()
+    invariants: tuple[Callable[..., object], ...] = ()
     independent: Sequence[str | tuple[str, str]] = ()
     attempts: Mapping[str, int] = field(default_factory=dict)
     checks: Sequence[Check] = ()
@@ -65,6 +66,7 @@ class Scenario:
     redeliver: Callable[[WorldHandle], Any] | None = None
     dialects: Mapping[str, DialectSpec] = field(default_factory=dict)
     saga: object = None
+    state: Callable[..., object] | None = None
 
     @property
     def missing(self) -> bool:

@@ -15,6 +15,7 @@ from sagaproof._drivers.protocol import Driver, engine_of
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.fault import ACTIVITY
 from sagaproof._model.script import OPAQUE, Script
+from sagaproof._run.named_arguments import Fixtures, no_fixtures
 from sagaproof._run.runner import Runner
 from sagaproof._search.settings import Settings
 from sagaproof._sometimes.protocol import Sometimes
@@ -47,7 +48,7 @@ class Subject:
     checks: Sequence[Check]
     scripts: tuple[Script, ...] = (OPAQUE,)
     claim: Callable[[Any], object] | None = None
-    invariants: tuple[Callable[[WorldHandle], object], ...] = ()
+    invariants: tuple[Callable[..., object], ...] = ()
     hosts: Mapping[str, tuple[str, ...]] | None = None
     allow_hosts: tuple[str, ...] = ()
     sometimes: Sequence[Sometimes] = ()
@@ -55,6 +56,8 @@ class Subject:
     patterns: tuple[Pattern, ...] = ()
     warnings: tuple[str, ...] = ()
     ruled: Ruled | None = None
+    state: Callable[..., object] | None = None
+    fixtures: Fixtures = no_fixtures
 
     def all_scripts(self) -> Iterator[Script]:
         """Each script, followed by its variants that are abandoned after each call."""
@@ -77,7 +80,7 @@ def runner_of(
     settings: Settings,
     world: WorldHandle | None = None,
     *,
-    turn_invariants: Iterable[Callable[[WorldHandle], object]] = (),
+    turn_invariants: Iterable[Callable[..., object]] = (),
     sites: bool = True,
 ) -> Iterator[Runner]:
     """Set up a runner for a subject. `world` defaults to one built from its systems and is closed on exit."""
@@ -89,6 +92,8 @@ def runner_of(
             claim=subject.claim,
             invariants=subject.invariants,
             turn_invariants=turn_invariants,
+            state=subject.state,
+            fixtures=subject.fixtures,
             limits=settings.limits,
             hosts=subject.hosts,
             allow_hosts=subject.allow_hosts,

@@ -6,6 +6,7 @@ import copy
 import sysconfig
 import traceback
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import AbstractContextManager
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any, Final, NamedTuple, Protocol, runtime_checkable
@@ -43,6 +44,19 @@ class _RestoresInSteps(Protocol):
         """Return whether an update is meant to take back `earlier`, although it is not enough for that."""
 
 
+class StateWatch(Protocol):
+    """Reads the state that the test shows with `state=`."""
+
+    def around(self, call: int, *, is_copy: bool) -> AbstractContextManager[None]:
+        """Enclose the work of a service on a call."""
+
+    def forget(self) -> None:
+        """Start anew at the end of a set-up."""
+
+    def refuse_call(self, operation: str) -> None:
+        """Raise if the caller is reading the state."""
+
+
 class WorldState(NamedTuple):
     """The state of a `World`, for transfer to another operating system process."""
 
@@ -71,6 +85,7 @@ class World:
         self.standing = ActiveEffects()
         self.outbox: list[tuple[System, Emission]] = []
         self.error: SagaproofError | None = None
+        self.watch: StateWatch | None = None
         self._systems = _by_name(systems)
         self.systems: Mapping[str, System] = MappingProxyType(self._systems)
         self.operations: dict[str, Operation] = {}
@@ -133,7 +148,7 @@ class World:
         self.log = []
         self.standing = ActiveEffects()
         self.outbox = []
-        self.error = None
+        self.error = self.watch = None
         for system in self.systems.values():
             system.reset()
 
@@ -177,6 +192,8 @@ class World:
         self.standing = ActiveEffects()
         self.outbox = []
         self.clock.elapsed = self.clock.skipped = 0.0
+        if self.watch is not None:
+            self.watch.forget()
 
     def bind(self, operation: Operation, delivery: Delivery) -> Binding | None:
         """Return the effect that a call is meant to undo, before the call is applied."""
@@ -206,6 +223,22 @@ class World:
         again: bool = False,
     ) -> Handled:
         """Apply a delivery, log its effect, and check the system's invariants."""
+        if self.watch is None:
+            return self._deliver(system, delivery, call, undoes, late=late, again=again)
+        operation = self.operations[f"{system.name}.{delivery.operation}"]
+        with self.watch.around(call, is_copy=again and not operation.keyed and not operation.undoes):
+            return self._deliver(system, delivery, call, undoes, late=late, again=again)
+
+    def _deliver(
+        self,
+        system: System,
+        delivery: Delivery,
+        call: int,
+        undoes: Binding | None,
+        *,
+        late: bool,
+        again: bool,
+    ) -> Handled:
         try:
             handled = system.handle(delivery)
             if handled.changes:

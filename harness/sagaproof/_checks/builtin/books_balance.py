@@ -80,7 +80,7 @@ def _sums(history: History) -> Verdict:
     for target, undos in history.undone_by.items():
         effect = history.effects[target]
         left = amount_left(effect, undos)
-        if left is None or effect.undoes is not None:
+        if left is None or effect.undoes is not None or target in history.shown.gone:
             continue
         if _is_touched_by_others(history, effect):
             continue  # another writer may have reversed a part of it

@@ -51,7 +51,7 @@ class NoSilentResidue(Builtin):
             left = tuple(fate for fate in left if fate.state is State.REMAINING)
             if not left:
                 return NOT_REACHED
-        if not any(_matters(effect) for effect in history.effects):
+        if not fates.traces and not any(_matters(effect) for effect in history.effects):
             return NOT_REACHED
         # A failed compensation has a check of its own, so name an effect that has none first.
         refused = sorted(self.policy.refused(left), key=lambda fate: fate.reason is Reason.UNDO_FAILED)

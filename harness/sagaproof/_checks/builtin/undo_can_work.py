@@ -42,7 +42,9 @@ class UndoCanWork(Builtin):
             undo, effect = fate.cause, fate.effect
             if fate.reason is not Reason.UNDO_INEFFECTIVE or undo is None:
                 continue
-            if undo.undoes is not None and undo.undoes.call == effect.call:
+            if any(leftover.call == undo.index for leftover in fate.shown):
+                why = "changes something else than its step has"
+            elif undo.undoes is not None and undo.undoes.call == effect.call:
                 why = f"got {response_text(undo.last_told)} without any fault"
             elif restores_other_value(history, undo, effect):
                 why = "does not write the value that the step has replaced"

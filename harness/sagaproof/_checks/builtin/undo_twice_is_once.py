@@ -48,7 +48,8 @@ class UndoTwiceIsOnce(Builtin):
             return NOT_REACHED
         for event in history.of(Applied):
             effect = event.effect
-            if event.again and effect.call in tested and not history.is_hollow(effect):
+            is_harmless = effect.id in history.shown.gone
+            if event.again and effect.call in tested and not is_harmless and not history.is_hollow(effect):
                 target = "" if effect.undoes is None else f" of {effect_text(history.effects[effect.undoes])}"
                 call = history.calls[effect.call]
                 return violated(

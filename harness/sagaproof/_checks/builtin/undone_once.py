@@ -41,6 +41,8 @@ class UndoneOnce(Builtin):
             return NOT_REACHED
         for target, undos in history.undone_by.items():
             effect = history.effects[target]
+            if target in history.shown.gone:
+                continue  # the state shows that they add up
             if len(undos) == 1 and (effect.amount is None or undos[0].amount is None):
                 continue
             own = undos if len(undos) == 1 else _own(undos, history)

@@ -17,6 +17,7 @@ from sagaproof._checks.fate.markers import marker_of
 from sagaproof._checks.fate.missing import missing_effects
 from sagaproof._checks.fate.reasons import why_rows_remain, why_step_remains
 from sagaproof._checks.fate.record import Fate, Fates, State, Visibility
+from sagaproof._checks.fate.shown_state import stray_changes, with_shown_paths
 from sagaproof._checks.fate.visibility import Evidence
 from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim
@@ -58,7 +59,9 @@ class _Derivation:
             left = [fate for fate in map(self._if_unwanted, self._in_place) if fate is not None]
         traces: dict[int, Fate] = {}
         rows: dict[int, Fate] = {}
+        strays: tuple[Fate, ...] = ()
         if self._has_failed:  # a completed saga is meant to leave rows changed
+            strays = tuple(stray_changes(history, self._evidence, self._abandonment))
             traces = self._traces()
             if history.commits:
                 rows = self._rows()
@@ -69,7 +72,7 @@ class _Derivation:
         return Fates(
             tuple(applied),
             left=tuple(applied[fate.effect.id] for fate in left),
-            traces=tuple(traces.values()),
+            traces=(*strays, *traces.values()),
             rows=tuple(rows.values()),
             missing=missing_effects(history),
         )
@@ -129,7 +132,7 @@ class _Derivation:
         visibility = evidence.visibility_of_step(effect, why)
         is_raised = evidence.is_raised(effect, why)
         fate = Fate(effect, state, why.reason, why.cause, visibility, is_raised, marker=marker_of(effect))
-        return fate._replace(is_abandoned=self._abandonment.explains(effect))
+        return with_shown_paths(history, fate._replace(is_abandoned=self._abandonment.explains(effect)))
 
     def _traces(self) -> dict[int, Fate]:
         """Return the records of the last writers of changed rows that no step in place explains."""

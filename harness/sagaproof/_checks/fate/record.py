@@ -8,6 +8,7 @@ from typing import NamedTuple
 from sagaproof._model.diff import Difference
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import Call
+from sagaproof._model.shown_state import Leftover
 
 
 class State(Enum):
@@ -92,6 +93,7 @@ class Fate(NamedTuple):
         marker: For an effect that only guards against a repeated request, its kind.
         is_abandoned: Whether the model left its task unfinished and the agent has no rollback, so that the
             effect would remain whatever its `reason`.
+        shown: The paths at which the state of `state=` shows it.
     """
 
     effect: Effect
@@ -106,6 +108,7 @@ class Fate(NamedTuple):
     is_forced: bool = False
     marker: Marker | None = None
     is_abandoned: bool = False
+    shown: tuple[Leftover, ...] = ()
 
     @property
     def was_compensation_tried(self) -> bool:
@@ -124,7 +127,8 @@ class Fates(NamedTuple):
     Attributes:
         applied: The record of each effect, by its id.
         left: Those of the steps that are in place although the outcome does not account for them.
-        traces: Those of other effects that left a row changed, such as a compensation with a side effect.
+        traces: Those of other effects that left a row changed, such as a compensation with a side effect,
+            and those of the changes in the state of `state=` that belong to no step.
         rows: Those of the commits whose rows remain after a failure.
         missing: Those of the effects that a completed saga lacks.
     """

@@ -29,6 +29,7 @@ from sagaproof._model.event import (
     Restarted,
     Sent,
     Slept,
+    StateChanged,
     StoreWrite,
     ToolRequested,
     Woke,
@@ -37,6 +38,7 @@ from sagaproof._model.event import (
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.interleaving import owners
+from sagaproof._model.state_wording import change_text
 from sagaproof._report.formatting import PathShortener, one_line, round_time
 from sagaproof._report.schema import Step
 from sagaproof._report.timeline.calls import CallRows, changes_text
@@ -53,6 +55,8 @@ from sagaproof._report.timeline.faults import FaultIndex
 
 _GAP_S: Final = 120.0
 """The shortest stretch of virtual time that gets a row. An ordinary timeout is shorter."""
+
+_SHIFTS_MAX: Final = 3
 
 
 def timeline(
@@ -98,6 +102,7 @@ class _Timeline:
             Blocked: self._blocked,
             Finished: self._ended,
             Wrote: self._wrote,
+            StateChanged: _state_changed,
             InvariantFailed: self._broke,
         }
         if self._end is None:
@@ -225,6 +230,15 @@ class _Timeline:
         if slept:
             return [_waited(slept)] if any(event.seconds for event in slept) else []
         return [writes_row(writes, self._faults.number_at(writes[0]), self._sites)] if writes else []
+
+
+def _state_changed(_: int, event: StateChanged) -> Step:
+    what = ", ".join(map(change_text, event.shifts[:_SHIFTS_MAX]))
+    if len(event.shifts) > _SHIFTS_MAX:
+        what += f" and {len(event.shifts) - _SHIFTS_MAX} more"
+    if event.call is None:
+        what += " (not by a call)"
+    return Step(kind="wrote", at=round_time(event.at), what=one_line(what))
 
 
 def _logged(record: Logged) -> Step:

@@ -1,0 +1,123 @@
+"""`state=` and invariants get the fixtures of each run, and a pass says if nothing verified its undos."""
+
+import pytest
+
+TEST = """
+import logging
+
+import pytest
+from sagaproof import explore, observed, write
+
+class Refused(Exception): ...
+
+class Shop:
+    def __init__(self):
+        self.stock = {"lamp": 5}
+        self.parcels = []
+    def reserve(self, sku, count):
+        self.stock[sku] -= count
+    def release(self, sku, count):
+        self.stock[sku] += count
+    def ship(self, sku):
+        self.parcels.append(sku)
+
+def buy(shop):
+    shop.reserve("lamp", 2)
+    try:
+        shop.ship("lamp")
+    except Refused:
+        try:
+            shop.release("lamp", COUNT)
+        except Exception:
+            logging.exception("could not release the lamps")
+        raise
+
+@pytest.fixture
+def shop():
+    return Shop()
+
+def is_shipped_if_completed(shop, outcome):
+    return outcome != "completed" or shop.parcels == ["lamp"]
+
+def is_never_shipped(*, shop):
+    assert not shop.parcels, f"{shop.parcels} were shipped"
+
+SHOP = observed(
+    Shop,
+    errors={
+        "status": lambda status: Refused() if status < 500 else OSError(),
+        "timeout": OSError,
+        "connection": Refused,
+    },
+    writes=[write("reserve", undo="release"), write("ship", effect="irreversible")],
+)
+
+@explore(saga=buy, systems=[SHOP], OPTIONS)
+def test_buy(tmp_path, shop):
+    buy(shop)
+"""
+HINT = "nothing verified"
+
+
+def run(example, options="", *args, count=2):
+    return example({"test_buy": TEST.replace("OPTIONS", options).replace("COUNT", str(count))}).run(*args)
+
+
+def test_a_wrong_undo_is_named_after_the_attribute(example):
+    ran = run(example, "state=lambda shop: shop.stock", count=1)
+
+    ran.says('stock["lamp"] is 4, not 5', "[incomplete-compensation]").does_not_say(HINT)
+
+
+@pytest.mark.parametrize(
+    "state", ["shop.stock", "[shop.stock, shop.parcels]", "vars(shop)"], ids=["attribute", "list", "vars"]
+)
+def test_a_verified_pass_has_no_hint(example, state):
+    run(example, f"state=lambda shop: {state}").says("1 passed").does_not_say(HINT)
+
+
+@pytest.mark.parametrize("options", ["", "workers=2"])
+def test_a_pass_without_the_option_says_once_what_to_add(example, options):
+    ran = run(example, options)
+
+    ran.says("1 passed").prints_line(HINT, "state=lambda shop:")
+    assert ran.output.count(HINT) == 1
+
+
+def test_a_pass_names_the_step_that_the_state_does_not_show(example):
+    run(example, "state=lambda shop: shop.parcels").says("1 passed").prints_line(HINT, "reserve")
+
+
+def test_a_failing_test_has_no_hint(example):
+    run(example, "invariants=[is_never_shipped]").says("['lamp'] were shipped", "1 failed").does_not_say(HINT)
+
+
+def test_an_invariant_gets_the_fixture_of_its_run(example):
+    run(example, "invariants=[is_shipped_if_completed]").says("1 passed")
+
+
+def test_an_unknown_fixture_is_an_error(example):
+    ran = run(example, "state=lambda store: store.stock")
+
+    ran.reports_error("'store'", "shop", varying="Its fixtures are .*")
+
+
+def test_the_audit_has_no_hint(example):
+    plain = """
+        import httpx, respx
+
+        def buy():
+            httpx.post("https://shop.test/charges", timeout=5).raise_for_status()
+            try:
+                httpx.post("https://shop.test/parcels", timeout=5).raise_for_status()
+            except httpx.HTTPError:
+                httpx.delete("https://shop.test/charges/ch_1", timeout=5)
+                raise
+
+        @respx.mock(assert_all_called=False)
+        def test_buy(respx_mock):
+            respx_mock.route(host="shop.test").respond(200, json={"id": "ch_1"})
+            buy()
+    """
+
+    example({"test_buy": plain}).run("--saga-audit").says("1 passed").does_not_say(HINT)
