@@ -121,3 +121,50 @@ def test_the_audit_has_no_hint(example):
     """
 
     example({"test_buy": plain}).run("--saga-audit").says("1 passed").does_not_say(HINT)
+
+
+COMPARED = """
+import json
+
+import httpx, pytest, respx
+from sagaproof import explore, observed, write
+
+def post(path, **body):
+    return httpx.post(f"https://shop.test{path}", json=body, timeout=5).raise_for_status().json()
+
+def buy():
+    charge = post("/charges", cents=1500)["id"]
+    try:
+        post("/parcels")
+    except httpx.HTTPStatusError as error:
+        if error.response.is_client_error:
+            post("/refunds", charge=charge, part=15)
+        raise
+
+@pytest.fixture
+def till():
+    till = {"cents": 0}
+
+    def respond(request):
+        body = json.loads(request.content)
+        till["cents"] += body.get("cents", 0) - body.get("part", 0)
+        return httpx.Response(200, json={"id": "ch_1"})
+
+    with respx.mock(assert_all_called=False) as router:
+        router.route(host="shop.test").mock(side_effect=respond)
+        yield till
+
+WRITES = [
+    write("POST /charges", undo="POST /refunds", by="charge"),
+    write("POST /parcels", effect="irreversible"),
+]
+SHOP = observed("https://shop.test", writes=WRITES)
+
+@explore(saga=buy, systems=[SHOP], compare_runs=True, state=lambda till: till)
+def test_buy(till):
+    buy()
+"""
+
+
+def test_the_rules_of_the_audit_do_not_overrule_the_state(example):
+    example({"test_buy": COMPARED}).run().says('till["cents"] is 1485, not 0', "[incomplete-compensation]")

@@ -1,5 +1,7 @@
 """`state=` on systems of the world: in a body, a scenario, a machine, and with crashes and other sagas."""
 
+import sqlite3
+from contextlib import closing
 from typing import ClassVar
 
 import pytest
@@ -7,7 +9,18 @@ from tests.campaigns import attempt, error_of, explored, problems
 from tests.harness.machine.till import Seller, Till
 from tests.messages import assert_message, raises_message
 
-from sagaproof import AgentMachine, Refusal, Scenario, Script, System, Table, ToolCall, explore, operation
+from sagaproof import (
+    AgentMachine,
+    Refusal,
+    Scenario,
+    Script,
+    System,
+    Table,
+    ToolCall,
+    database,
+    explore,
+    operation,
+)
 from sagaproof._api.campaigns import run_campaign
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._model.event import StateChanged
@@ -141,6 +154,33 @@ def test_a_step_stays_if_one_that_needs_no_undo_has_moved_its_change():
         return "compensated"
 
     assert problems(attempt(test)) == {"missing-compensation"}
+
+
+@pytest.mark.parametrize(("back", "expected"), [(1, set()), (0, {"rows-left-behind"})])
+def test_the_rows_of_a_database_are_left_to_its_own_checks(tmp_path, back, expected):
+    path = tmp_path / "shop.db"
+
+    def change(amount):
+        with closing(sqlite3.connect(path)) as db, db:
+            db.execute("update stock set n = n + ?", (amount,))
+
+    def buy(world):
+        change(-1)
+        world.direct.store.hold(order="o-1")
+        world.direct.store.release(order="o-1")
+        change(back)
+        return "compensated"
+
+    @explore(saga=buy, systems=[Store, database(path)], faults=0, state=lambda world: world.db.rows("stock"))
+    def test(world):
+        buy(world)
+
+    with closing(sqlite3.connect(path)) as db:
+        db.executescript("create table stock(id integer primary key, n); insert into stock values (1, 5)")
+    campaign = attempt(test)
+
+    assert (problems(campaign), campaign.errors) == (expected, [])
+    assert next(campaign.baseline.of(StateChanged)).shifts == (('state[id=1]["n"]', "", 5, 4),)
 
 
 def error_with(**options):

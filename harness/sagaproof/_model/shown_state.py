@@ -133,17 +133,15 @@ def _writes(events: Sequence[Event], calls: Sequence[Call], effects: Sequence[Ef
     """Yield each change with its author. A run without a call has no saga to blame."""
     last_call = 0
     last_effect: dict[int, Effect] = {}
-    just_applied: Effect | None = None
     for event in events if calls else ():
         if isinstance(event, Called):
             last_call = event.call
         elif isinstance(event, Applied):
-            just_applied = last_effect[event.effect.call] = event.effect
+            last_effect[event.effect.call] = event.effect
         elif isinstance(event, StateChanged):
             call = calls[last_call if event.call is None else event.call]
-            # The rows of a commit appear only when the database has carried it out.
-            is_of_commit = just_applied is not None and calls[just_applied.call].operation.is_commit
-            is_foreign = event.is_foreign or (event.call is None and is_of_commit)
+            # A commit is judged by its rows. The database carries it out before it is logged as applied.
+            is_foreign = event.is_foreign or call.operation.is_commit
             if event.call is None or is_foreign:
                 yield from (
                     _Write(one, call, is_own_code=True, is_foreign=is_foreign) for one in event.shifts
@@ -172,7 +170,7 @@ def _step_of(
 
 
 def _needs_no_undo(operation: Operation) -> bool:
-    return operation.escalates or operation.is_commit or operation.cls is EffectClass.CONVERGENT
+    return operation.escalates or operation.cls is EffectClass.CONVERGENT
 
 
 def _steps_in(writes: Sequence[_Write]) -> frozenset[int]:
