@@ -210,7 +210,7 @@ def _judge_value(writes: Sequence[_Write]) -> _PathVerdict:
     last = layers[-1]
     if last.step is None or last.step.id not in steps:
         return _PathVerdict([_stray(last, last.shift)], _steps_in(layers))
-    first = next(write for write in writes if write.step is last.step and write.is_step)
+    first = next(layer for layer in layers if layer.step is last.step)
     shift = last.shift._replace(before=first.shift.before)
     return _PathVerdict([Leftover(Cause.STEP, shift, last.call.index, last.step.id)], _steps_in(layers))
 
