@@ -305,9 +305,10 @@ def _repeated_tool_call(operation: Operation, operations: Operations, conduct: C
 
 
 def _double_compensation(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
-    if operation.is_commit:
-        yield "Give back exactly the amount that the step took."
-    elif takes_key(operation) and conduct.sent_key:
+    if conduct.overshot or operation.is_commit:
+        yield "Let {operations} take back exactly what its step changed, and compensate each step only once."
+        return
+    if takes_key(operation) and conduct.sent_key:
         yield "Derive the key of {operations} from the id of the object to compensate, and from nothing else."
     elif takes_key(operation):
         yield "Send an idempotency key with {operations}, derived from the id of the object to compensate."
@@ -338,16 +339,15 @@ def _incomplete_compensation(
             in the next."""
 
 
-def _wrong_target(operation: Operation, _operations: Operations, _conduct: Conduct) -> Iterator[str]:
+def _wrong_target(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
     if operation.is_commit:
         yield "Give an amount back only if the commit that took it has succeeded, and to the same row."
-        return
-    if FORWARDED not in operation.traits:
+    elif conduct.overshot or FORWARDED in operation.traits:
+        yield "Call {operations} only for a step that took effect, and let it change only what that step changed."
+        yield """After a timeout or a 5xx, look the step up or report it, or pass an id by which the service
+            can tell whether there is anything to give back."""
+    else:
         yield _GENERAL[_M.WRONG_TARGET]
-        return
-    yield "Call {operations} only for a step that took effect, and not for one that was refused."
-    yield """After a timeout or a 5xx, look the step up or report it, or pass an id by which the service can
-        tell whether there is anything to give back."""
 
 
 def _ineffective_compensation(
@@ -419,6 +419,9 @@ def _shares_route(one: Operation, other: Operation) -> bool:
 
 
 def _missing_compensation(operation: Operation, operations: Operations, conduct: Conduct) -> Iterator[str]:
+    if conduct.outside_calls:
+        yield "Take that change back when the saga fails. If it may stay, leave it out of state=."
+        return
     undos = [
         f"{other.full} ({other.vendor.route})" if other.vendor else other.full
         for other in sorted(operations.values(), key=lambda one: _shares_route(one, operation))

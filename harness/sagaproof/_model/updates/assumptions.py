@@ -16,10 +16,16 @@ from sagaproof._model.updates.roles import Judgement, Kind
 from sagaproof._model.updates.writes import Write
 
 
+def unknown_fields(judgement: Judgement) -> frozenset[Field]:
+    """Return the fields whose first values no response has shown."""
+    requested = (change for write in judgement.writes.values() for change in write.called.sets)
+    return frozenset(change.field for change in requested if change.before == UNKNOWN)
+
+
 def with_assumed_values(history: History, judgement: Judgement) -> History:
     """Return the history with each unknown value for which the reactions of the saga suggest one."""
     writes = [write for write in judgement.writes.values() if write.retries is None]
-    unknown = {one.field for write in writes for one in write.called.sets if one.before == UNKNOWN}
+    unknown = unknown_fields(judgement)
     if not unknown:
         return history
     steps = [write for write in writes if judgement.roles[write.call].kind in {Kind.STEP, Kind.RELEASE}]

@@ -18,7 +18,7 @@ from sagaproof._model.changes import Field, FieldChange, field_changes, names_fa
 from sagaproof._model.event import Applied, Called, Wrote
 from sagaproof._model.history import History
 from sagaproof._model.interleaving import owners
-from sagaproof._model.updates.assumptions import with_assumed_values
+from sagaproof._model.updates.assumptions import unknown_fields, with_assumed_values
 from sagaproof._model.updates.course import Course, Stretch
 from sagaproof._model.updates.roles import Judgement, Kind, Role, rewritten
 from sagaproof._model.updates.stacks import Match, Stacks
@@ -32,7 +32,8 @@ def judged(history: History, fault_free: History | None) -> History:
     judgement = _judgement(history, fault_free)
     filled = with_assumed_values(history, judgement)
     if filled is not history:
-        judgement = _judgement(filled, fault_free)
+        unknown, judgement = unknown_fields(judgement), _judgement(filled, fault_free)
+        judgement.assumed = unknown
     result = rewritten(filled, judgement)
     result.twin, result.serial, result.is_aborted = history.twin, history.serial, history.is_aborted
     return result

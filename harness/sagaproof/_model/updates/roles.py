@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import NamedTuple
 
+from sagaproof._model.changes import Field
 from sagaproof._model.claim import Ending, ErrorLink
 from sagaproof._model.effect import Binding
 from sagaproof._model.event import (
@@ -19,6 +20,7 @@ from sagaproof._model.event import (
     Redelivered,
     Rejected,
     Responded,
+    StateChanged,
 )
 from sagaproof._model.history import History
 from sagaproof._model.point import Phase
@@ -53,6 +55,8 @@ class Judgement:
     """For each effect that restores a field, the effect that had replaced its value."""
     taken_back: dict[int, list[int]] = field(default_factory=dict)
     """For each effect, those of which nothing is left after it."""
+    assumed: frozenset[Field] = frozenset()
+    """The fields of mocks whose first values no response has shown."""
 
 
 def rewritten(history: History, judgement: Judgement) -> History:
@@ -124,7 +128,8 @@ class _Rewriter:
         return Binding(
             self._number[role.target],
             role.effect,
-            certain=False,
+            certain=not {change.field for change in self._judgement.writes[role.target].sets}
+            <= self._judgement.assumed,
             is_rollback=role.kind is Kind.RESTORE,
             others=others,
         )
@@ -149,11 +154,17 @@ class _Rewriter:
         if isinstance(event, Rejected | Landed | ConcurrentWrite):
             is_late = isinstance(event, Landed) or (isinstance(event, Rejected) and event.late)
             return event._replace(call=self._at(event.call, position, is_late=is_late))
+        if isinstance(event, StateChanged) and event.call is not None:
+            return event._replace(call=self._at(event.call, position, is_late=self._lands_next(position)))
         if isinstance(event, Ended):
             return Ended(event.at, self._ending(event.ending), event.last and self._ending(event.last))
         if isinstance(event, Finished | Redelivered) and event.ending is not None:
             return event._replace(ending=self._ending(event.ending))
         return event
+
+    def _lands_next(self, position: int) -> bool:
+        later = (one for one in self._history.events[position:] if isinstance(one, Landed | Responded))
+        return isinstance(next(later, None), Landed)
 
     def _of_call(self, call: int | None) -> int | None:
         return None if call is None else self._number[self._history.calls[call].started]
