@@ -274,7 +274,7 @@ def is_money_field(name: str) -> bool:
     return _has(name, "(grand|net|sub|total|unit)?(amount|price|total) cents currency(code)?")
 
 
-class Role(StrEnum):
+class ArgumentRole(StrEnum):
     """What an argument says about the effect of a call."""
 
     HOLDER = "holder"
@@ -300,22 +300,22 @@ _AMOUNTS: Final = "(grand|net|sub|total)?(amount|price|total) cent sum cost quan
 
 
 @lru_cache(maxsize=4096)
-def role_of_argument(path: str) -> Role:
+def role_of_argument(path: str) -> ArgumentRole:
     """Return the role of an argument, or of a field in one, such as `amount.value`."""
     holder, _, name = path.rpartition(".")
     if _is(name, "value") and _has(holder, _AMOUNTS):
-        return Role.AMOUNT
+        return ArgumentRole.AMOUNT
     is_of_call = is_id_field(name) and (_has(name, _CALLS) or _is(name, "ref(erence)?(_id)? token"))
     if is_key_name(name) or is_of_call or _is(name, "nonce"):
-        return Role.KEY
+        return ArgumentRole.KEY
     is_nested_option = any(_is(part, "meta(data)? headers options context") for part in holder.split("."))
     if is_nested_option or is_time_field(name) or _has(name, f"{_OPTIONS} unit_price"):
-        return Role.KEY if is_id_field(name) else Role.OPTION
+        return ArgumentRole.KEY if is_id_field(name) else ArgumentRole.OPTION
     if not is_id(name) and (_has(name, _AMOUNTS) or is_plural(name)):
-        return Role.AMOUNT
+        return ArgumentRole.AMOUNT
     if _ends_with(re.sub(r" (id|number|no|name|code)$", "", _spaced(name)), _HOLDERS):
-        return Role.HOLDER
-    return Role.ID if is_identifying_field(name) or is_id(name) else Role.OTHER
+        return ArgumentRole.HOLDER
+    return ArgumentRole.ID if is_identifying_field(name) or is_id(name) else ArgumentRole.OTHER
 
 
 def is_time_field(name: str) -> bool:

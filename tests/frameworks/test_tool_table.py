@@ -16,7 +16,7 @@ from tests.rest.support import URL, send
 
 from sagaproof import AgentMachine, Script, ToolCall, agents, explore, rest
 from sagaproof._api.machine_results import RESULTS, VacuousMachine
-from sagaproof._machine.run_script import Found, Trials
+from sagaproof._machine.run_script import Found, ScriptRuns
 from sagaproof._report.build.scenario import build
 from sagaproof._report.failure_table import cells_of
 from sagaproof._report.html.page import as_html
@@ -242,14 +242,14 @@ def test_a_repetition_by_the_model_does_not_hide_the_retry_that_the_table_shows(
 
 
 def test_each_level_judges_the_retry_of_the_model_after_a_lost_response(monkeypatch):
-    levels, judged = [], Trials.judged
+    levels, judged = [], ScriptRuns.judged
 
     def spy(trials, history):
         if str(history.plan).endswith("=lost") and "_retry" in repr(history.script):
             levels.append(trials.settings.level)
         return judged(trials, history)
 
-    monkeypatch.setattr(Trials, "judged", spy)
+    monkeypatch.setattr(ScriptRuns, "judged", spy)
     assert problems(result_of(server_of(rename), "strict")) == []
     assert levels == ["basic", "standard", "strict"]
 

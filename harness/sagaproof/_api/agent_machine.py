@@ -31,7 +31,7 @@ from sagaproof._machine.discovery import discover
 from sagaproof._machine.drawing import hidden_rules
 from sagaproof._machine.profiles import PROFILES, at_leisure, promoted_at_most, register, usual
 from sagaproof._machine.rules import AgentRules
-from sagaproof._machine.run_script import Trial, Trials, kind_of
+from sagaproof._machine.run_script import ScriptRun, ScriptRuns, kind_of
 from sagaproof._machine.runner import failures_of
 from sagaproof._machine.session import SearchEnded, Session, Violation
 from sagaproof._model.event import Called
@@ -303,13 +303,13 @@ class AgentMachine(AgentRules):
 
     @classmethod
     @contextmanager
-    def _trials(cls, adjust: Callable[[Settings], Settings] = lambda how: how) -> Iterator[Trials]:
+    def _trials(cls, adjust: Callable[[Settings], Settings] = lambda how: how) -> Iterator[ScriptRuns]:
         with cls._levels(lambda how: [adjust(how)]) as (trials,):
             yield trials
 
     @classmethod
     @contextmanager
-    def _levels(cls, stages: Callable[[Settings], Sequence[Settings]]) -> Iterator[list[Trials]]:
+    def _levels(cls, stages: Callable[[Settings], Sequence[Settings]]) -> Iterator[list[ScriptRuns]]:
         """Yield the runs of each stage that follows from the settings. They share a runner."""
         close_unfinished_machine()
         subject, how, world = cls._subject()
@@ -320,7 +320,7 @@ class AgentMachine(AgentRules):
                 runner.note(
                     "crash=real does not apply to a machine: its crashes are simulated", "real crashes"
                 )
-            yield [Trials(subject, level, runner) for level in levels]
+            yield [ScriptRuns(subject, level, runner) for level in levels]
 
     @classmethod
     def _subject(cls) -> tuple[Subject, Settings, WorldHandle]:
@@ -355,14 +355,14 @@ def _reported(failure: Exception, result: MachineResult, *, brief: bool = False)
     return kind.error(failure_report(trials, trial, kind, result.programs[kind], brief=brief))
 
 
-def _require_clean(machine: type, trials: Trials, trial: Trial) -> None:
+def _require_clean(machine: type, trials: ScriptRuns, trial: ScriptRun) -> None:
     __tracebackhide__ = True
     kind = kind_of(trial)
     if kind is not None:
         raise kind.error(failure_report(trials, trial, kind, regression_test(machine, trials, trial, kind)))
 
 
-def _has_operations(plan: Plan, trial: Trial) -> bool:
+def _has_operations(plan: Plan, trial: ScriptRun) -> bool:
     return all(one.point.operation in trial.history.operations for one in plan)
 
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from sagaproof._machine.codegen import as_test, test_name
 from sagaproof._machine.hidden_arguments import Variables, with_arguments
-from sagaproof._machine.run_script import Kind, Trial, Trials
+from sagaproof._machine.run_script import Kind, ScriptRun, ScriptRuns
 from sagaproof._machine.session import Session, Violation
 from sagaproof._machine.untested_tools import why_no_effect
 from sagaproof._machine.vacuous import VacuousMachine
@@ -170,7 +170,9 @@ def _named(program: str) -> RegressionTest:
     return RegressionTest(re.findall(r"^def (\w+)\(", program, re.MULTILINE)[-1], program)
 
 
-def failure_report(trials: Trials, trial: Trial, kind: Kind, program: str, *, brief: bool = False) -> str:
+def failure_report(
+    trials: ScriptRuns, trial: ScriptRun, kind: Kind, program: str, *, brief: bool = False
+) -> str:
     """Return the card of a trial's problem. Unless `brief`, it ends with the regression test `program`."""
     campaign = trials.campaign_of(trial)
     assert campaign.sample is not None
@@ -185,7 +187,9 @@ def failure_report(trials: Trials, trial: Trial, kind: Kind, program: str, *, br
     return printable("\n".join([headline, "", *card, ""]))
 
 
-def regression_test(machine: type, trials: Trials, trial: Trial, kind: Kind, *, is_kept: bool = False) -> str:
+def regression_test(
+    machine: type, trials: ScriptRuns, trial: ScriptRun, kind: Kind, *, is_kept: bool = False
+) -> str:
     """Return the source of a test that reproduces a problem at the level at which it was found.
 
     Credentials are redacted. If the test needs them to fail, it reads them from the environment. Only a test
@@ -200,7 +204,7 @@ def regression_test(machine: type, trials: Trials, trial: Trial, kind: Kind, *, 
     return _renamed(source, trials)
 
 
-def _renamed(text: str, trials: Trials) -> str:
+def _renamed(text: str, trials: ScriptRuns) -> str:
     return with_shown_names(text, shown_names(trials.runner.world.state.operations))
 
 
@@ -213,7 +217,7 @@ def _redact_script(script: Script, redactor: Redactor) -> Script:
     return with_arguments(script, hidden)
 
 
-def _reproduces(trials: Trials, script: Script, trial: Trial, kind: Kind) -> bool:
+def _reproduces(trials: ScriptRuns, script: Script, trial: ScriptRun, kind: Kind) -> bool:
     try:
         return kind in trials.of(script, trial.plan).problems
     except SagaproofError:  # the calls that the plan names are no longer made

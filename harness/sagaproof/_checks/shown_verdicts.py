@@ -12,16 +12,16 @@ from sagaproof._checks.fate.record import Reason
 from sagaproof._checks.protocol import Verdict
 from sagaproof._model.event import Shift
 from sagaproof._model.history import History
-from sagaproof._model.shown_state import Cause, Leftover, without
+from sagaproof._model.shown_state import Leftover, LeftoverKind, without
 from sagaproof._model.state_wording import mismatch_text, without_secrets
 
 _PATHS_MAX: Final = 3
 _BECAUSE: Final = {
-    Cause.STEP: "{} did not take back all that its step had changed",
-    Cause.TOO_MUCH: "{} took back more than its step had changed",
-    Cause.STRAY_UNDO: "{} changed it, but no step that it compensates had",
-    Cause.NO_EFFECT: "{} changed it, although that call counts as a read or as refused",
-    Cause.OWN_CODE: "code outside the declared calls changed it, around {}",
+    LeftoverKind.STEP: "{} did not take back all that its step had changed",
+    LeftoverKind.TOO_MUCH: "{} took back more than its step had changed",
+    LeftoverKind.STRAY_UNDO: "{} changed it, but no step that it compensates had",
+    LeftoverKind.NO_EFFECT: "{} changed it, although that call counts as a read or as refused",
+    LeftoverKind.OWN_CODE: "code outside the declared calls changed it, around {}",
 }
 
 
@@ -37,7 +37,7 @@ def with_shown_state(verdict: Verdict, history: History, secret_names: Collectio
     if len(own) > _PATHS_MAX:
         text += f" (and {len(own) - _PATHS_MAX} more)"
     call = history.calls[own[0].call]
-    if own[0].cause is Cause.STEP:
+    if own[0].cause is LeftoverKind.STEP:
         if fates[0].reason is not Reason.UNDO_INCOMPLETE or fates[0].cause is None:
             return about(fates, verdict._replace(claim=f"{verdict.claim}: {text}"))
         call = fates[0].cause

@@ -15,7 +15,7 @@ from sagaproof._search.subject import Subject
 from sagaproof._selfcheck.comparison import Comparison, Row, compare, shows_in_a_run
 from sagaproof._selfcheck.json_output import comparison_data, selfcheck_data
 from sagaproof._selfcheck.text_output import print_comparison, print_selfcheck
-from sagaproof._selfcheck.trials import SelfCheck, Trial, TrialStatus, run_ablation, run_trial
+from sagaproof._selfcheck.trials import BugTrial, SelfCheck, TrialStatus, run_ablation, run_trial
 from sagaproof.errors import UsageError
 
 EPILOG = (
@@ -80,9 +80,9 @@ def _print_result(result: SelfCheck, output: Output, comparison: Comparison | No
         print_comparison(comparison, output.out)
 
 
-def _trial(one: Planted, output: Output) -> Trial:
+def _trial(one: Planted, output: Output) -> BugTrial:
     if one.deferred:
-        return Trial(one, TrialStatus.DEFERRED, {})
+        return BugTrial(one, TrialStatus.DEFERRED, {})
     if output.err.is_terminal:
         output.err.print(f"{one.id}: {one.story}", soft_wrap=True)
     return run_trial(one, _subject(one))

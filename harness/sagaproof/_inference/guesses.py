@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
-from sagaproof._inference.recording import Call
+from sagaproof._inference.recording import RecordedRequest
 from sagaproof._wire.declarations import ObservedService, Route, name_for, observed, write
 
 
@@ -41,7 +41,7 @@ class ServiceGuess:
     id_words: set[str] = field(default_factory=set)
     """The path segments that may be ids although they look like words."""
 
-    def route_of(self, call: Call) -> str | None:
+    def route_of(self, call: RecordedRequest) -> str | None:
         """Return the declared write, undo or read that a call matches."""
         undos = [str(guess.options["undo"]) for guess in self.writes.values() if "undo" in guess.options]
         method = call.request.target.method
@@ -53,12 +53,12 @@ class ServiceGuess:
                 return route
         return None
 
-    def adopt(self, route: str, call: Call) -> str:
+    def adopt(self, route: str, call: RecordedRequest) -> str:
         """Note that a call has this route, whatever its ids look like, and return the route."""
         self.id_words.update((Route.parse(route).match(call.request.target.method, call.path) or {}).values())
         return route
 
-    def write_of(self, call: Call) -> WriteGuess | None:
+    def write_of(self, call: RecordedRequest) -> WriteGuess | None:
         """Return the declared write that a call matches."""
         return self.writes.get(self.route_of(call) or "")
 

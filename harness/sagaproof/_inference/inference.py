@@ -19,7 +19,7 @@ from sagaproof._inference.recording import (
     LOST,
     OUTAGE,
     REFUSED,
-    Call,
+    RecordedRequest,
     Recording,
     Run,
 )
@@ -67,7 +67,7 @@ def _further_faults(recording: Recording, claim: ClaimGuess | None) -> list[str]
     return sorted(differing)
 
 
-def _handles_cancellation(call: Call) -> bool:
+def _handles_cancellation(call: RecordedRequest) -> bool:
     """Whether a function on the way to a call treats a cancellation differently from the recorded faults."""
     return any("CancelledError" in caller.code.co_names for caller in call.callers)
 
@@ -144,7 +144,7 @@ class Inference:
             or any(map(_ends_oddly, self._recording.faulted))
         )
 
-    def operation_of(self, call: Call) -> str:
+    def operation_of(self, call: RecordedRequest) -> str:
         """Return the name that a recorded call has under these declarations."""
         route = self.services[call.address].route_of(call) or ""
         return self._operations.get((call.address, route), f"{self.names[call.address]}.{READ}")

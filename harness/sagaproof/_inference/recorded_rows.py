@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from sagaproof._inference.outcomes import describe_result
-from sagaproof._inference.recording import Call, Run
+from sagaproof._inference.recording import RecordedRequest, Run
 from sagaproof._inference.request_kinds import key_of
 from sagaproof._inference.undos import new_ids, reverses
 from sagaproof._inference.write_watcher import is_guessed_write
@@ -49,7 +49,7 @@ class RecordedConsequences(Consequences):
         self._replays = {*_replays(fault_free.calls), *_replays(calls[len(fault_free.calls) :])}
         super().__init__(run.again.history if run.again else run.history, fault_free.history)
 
-    def call_of(self, effect: Effect) -> Call | None:
+    def call_of(self, effect: Effect) -> RecordedRequest | None:
         """Return the request that had an effect, or None for a commit."""
         return self._calls.get(id(effect.args))
 
@@ -63,7 +63,7 @@ class RecordedConsequences(Consequences):
         call = self.call_of(effect)
         return super().is_usual(effect) if call is None else self.is_usual_request(call)
 
-    def is_usual_request(self, call: Call) -> bool:
+    def is_usual_request(self, call: RecordedRequest) -> bool:
         """Whether the fault-free run makes a request from the same lines, or with the same arguments."""
         assert call.event is not None
         alike = [one for one in self._fault_free.calls if one.endpoint == call.endpoint]
@@ -88,7 +88,7 @@ class RecordedConsequences(Consequences):
     def _undo_of(self) -> dict[int, int]:
         """For each effect that a later one reverses, the id of that one."""
         undo_of: dict[int, int] = {}
-        earlier: dict[int, Call] = {}
+        earlier: dict[int, RecordedRequest] = {}
         for effect in filter(self.is_write, self.first.effects):
             if (call := self.call_of(effect)) is None:
                 continue
@@ -167,7 +167,7 @@ class RecordedConsequences(Consequences):
         canned = [call for call in calls if not call.request.target.is_mail and not self.keeps_state(call)]
         return self.last_ending.how != "hung" and self._has_usual_responses(canned)
 
-    def _has_usual_responses(self, calls: list[Call]) -> bool:
+    def _has_usual_responses(self, calls: list[RecordedRequest]) -> bool:
         """Whether mocks respond as in the first attempt, and have neither run out nor gone on in a list."""
         firsts = {call.endpoint: call for call in reversed(self._run.calls) if call.response is not None}
         for call in calls:
@@ -176,7 +176,7 @@ class RecordedConsequences(Consequences):
                 return False
         return True
 
-    def keeps_state(self, call: Call) -> bool:
+    def keeps_state(self, call: RecordedRequest) -> bool:
         """Whether the backend of a call remembers earlier ones."""
         return call.keeps_state or call.address in self._stateful
 
@@ -190,7 +190,7 @@ class RecordedConsequences(Consequences):
         return {call.address for call in repeated if call.response and _response_of(call) not in known}
 
 
-def _replays(calls: list[Call]) -> Iterator[int]:
+def _replays(calls: list[RecordedRequest]) -> Iterator[int]:
     """Yield the identity of each request that repeats an applied one with its idempotency key."""
     applied = []
     for call in calls:
@@ -203,7 +203,7 @@ def _replays(calls: list[Call]) -> Iterator[int]:
             applied.append(request)
 
 
-def _response_of(call: Call) -> str:
+def _response_of(call: RecordedRequest) -> str:
     response = call.response
     if response is None:
         return ""

@@ -18,8 +18,8 @@ from sagaproof._inference.recording import (
     OUTAGE,
     REFUSED,
     REJECTION,
-    Call,
     Form,
+    RecordedRequest,
     Recording,
     Run,
 )
@@ -204,7 +204,7 @@ def _follow_ups(run: Run, fault_free: Run) -> Iterator[tuple[Injection, Form | N
         yield Injection(call.point, fault, ATTEMPTS), form
 
 
-def _variants_of(run: Run, call: Call) -> Iterator[Injection]:
+def _variants_of(run: Run, call: RecordedRequest) -> Iterator[Injection]:
     """Yield the faults that only a handler of this run's fault can tell from it."""
     variant = _VARIANTS.get(run.fault)
     if variant is not None and (variant != ERROR_PAGE or call.request.target.method):
@@ -216,7 +216,7 @@ def _variants_of(run: Run, call: Call) -> Iterator[Injection]:
         yield Injection(call.point, run.fault)  # the retry succeeds
 
 
-def _other_errors(run: Run, call: Call, fault_free: Run) -> Iterator[tuple[str, Form | None]]:
+def _other_errors(run: Run, call: RecordedRequest, fault_free: Run) -> Iterator[tuple[str, Form | None]]:
     """Yield the statuses and the exceptions that the code is written for, and a conflict for a creation."""
     if run.fault != REJECTION:
         return
@@ -248,7 +248,7 @@ def _other_errors(run: Run, call: Call, fault_free: Run) -> Iterator[tuple[str, 
             yield "409", Form(kind, min(codes, key=lambda code: " " in code, default=""), doubt)
 
 
-def _constants_of(run: Run, call: Call, fault_free: Run) -> set[object]:
+def _constants_of(run: Run, call: RecordedRequest, fault_free: Run) -> set[object]:
     """Return the literals of the functions that make a call or handle its failure."""
     functions = {caller.code for caller in call.callers}
     functions.update(run.trace.functions[place] for place in run.trace.lines - fault_free.trace.lines)
@@ -306,7 +306,7 @@ def _faults_for(
         for same in by_site.values()
         for index in select(same)
     ]
-    chosen: list[Call] = [calls[index] for *_, index in sorted(ranks)]
+    chosen: list[RecordedRequest] = [calls[index] for *_, index in sorted(ranks)]
     yield from (Injection(call.point, REJECTION, ATTEMPTS) for call in chosen)
     yield from (Injection(commit.point, "commit-fails") for commit in select(run.commits))
     yield from (Injection(call.point, OUTAGE, ATTEMPTS) for call in chosen)

@@ -31,7 +31,7 @@ _MUTATION: Final = re.compile(r"(^|})\s*mutation\b", re.MULTILINE)
 
 
 @dataclass
-class Call:
+class RecordedRequest:
     """A request of the saga. `address` is the target for `observed`, and `path` is relative to it.
 
     `response` is that of the backend; None if the request did not reach it, or if that raised an `error`.
@@ -133,7 +133,7 @@ class Repetition(NamedTuple):
     """The history of both attempts of a run, and the requests and the return value of the second."""
 
     history: History
-    calls: list[Call]
+    calls: list[RecordedRequest]
     returned: list[Any]
 
 
@@ -160,7 +160,7 @@ class Run(NamedTuple):
     """
 
     history: History
-    calls: list[Call]
+    calls: list[RecordedRequest]
     returned: list[Any]
     trace: Trace
     ending: Snapshot
@@ -186,7 +186,7 @@ class Run(NamedTuple):
         return next((index for index, call in enumerate(self.calls) if call.event and call.event.fault), None)
 
     @property
-    def failed_call(self) -> Call | None:
+    def failed_call(self) -> RecordedRequest | None:
         """The first call that was made to fail."""
         index = self.failed_index
         return None if index is None else self.calls[index]

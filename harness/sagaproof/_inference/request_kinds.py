@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sagaproof._checks.rules.trial import Kind
-from sagaproof._inference.recording import Call
+from sagaproof._inference.recording import RecordedRequest
 from sagaproof._inference.snapshots import snapshot
 from sagaproof._inference.undos import new_ids, nouns_of, sent_values
 from sagaproof._inference.write_watcher import is_guessed_write, looks_like_read
@@ -27,7 +27,7 @@ from sagaproof._words import (
 )
 
 
-def kind_of(call: Call) -> Kind:
+def kind_of(call: RecordedRequest) -> Kind:
     """Return what a call does."""
     target = call.request.target
     if not call.is_write:
@@ -41,7 +41,7 @@ def kind_of(call: Call) -> Kind:
     return Kind.CREATION if shows_creation(call) or is_named_so else Kind.WRITE
 
 
-def shows_creation(call: Call) -> bool:
+def shows_creation(call: RecordedRequest) -> bool:
     """Whether the response has the status 201, or an object whose id the request did not have."""
     if call.response is None:
         return False
@@ -52,7 +52,7 @@ def shows_creation(call: Call) -> bool:
     return call.response.status == 201 or bool(new_ids(call))
 
 
-def is_upsert(call: Call) -> bool:
+def is_upsert(call: RecordedRequest) -> bool:
     """Whether a repetition of a write probably changes nothing more."""
     method = call.request.target.method
     if method in {"PUT", "PATCH", "DELETE"} or not call.is_update:
@@ -64,7 +64,7 @@ def is_upsert(call: Call) -> bool:
     return not (is_created or moves_money)
 
 
-def is_mere_guess(call: Call) -> bool:
+def is_mere_guess(call: RecordedRequest) -> bool:
     """Whether a write is named like a read, or is a mock of which nothing shows that it reaches a system."""
     if looks_like_read(call.request.target):
         return call.is_write
@@ -74,7 +74,7 @@ def is_mere_guess(call: Call) -> bool:
     return not (verb_of(call.path) and any(leaves(call.data)))
 
 
-def why_nothing_new(call: Call) -> str:
+def why_nothing_new(call: RecordedRequest) -> str:
     """Return what the source of a mocked function says against each call of it creating an object."""
     function = source_behind(call.request)
     if function is None:
@@ -89,11 +89,11 @@ def why_nothing_new(call: Call) -> str:
     return ""
 
 
-def _has_amount(call: Call) -> bool:
+def _has_amount(call: RecordedRequest) -> bool:
     return any(map(is_money_field, call.fields))
 
 
-def created_ids(call: Call) -> set[str]:
+def created_ids(call: RecordedRequest) -> set[str]:
     """Return the texts by which the application may refer to what a write has created."""
     if not call.is_write or call.response is None:
         return set()
@@ -106,13 +106,13 @@ def created_ids(call: Call) -> set[str]:
     return ids - {"", "None"}
 
 
-def key_of(call: Call) -> object:
+def key_of(call: RecordedRequest) -> object:
     """Return what seems to be the idempotency key of a request, or None."""
     values = {**dict(call.request.headers), **call.fields}
     return next((value for name, value in values.items() if is_idempotency_key(name)), None)
 
 
-def why_repeatable(call: Call) -> str:
+def why_repeatable(call: RecordedRequest) -> str:
     """Return why a second copy of a write may do no harm. Such a duplicate is a warning."""
     target = call.request.target
     if is_upsert(call) or (target.host == AWS and aws_operation(call.path).is_idempotent):
@@ -128,13 +128,13 @@ def why_repeatable(call: Call) -> str:
     return _why_no_creation(call)
 
 
-def _shows_other_data(call: Call) -> bool:
+def _shows_other_data(call: RecordedRequest) -> bool:
     """Whether the response to a request says more than how it went. A test often leaves it empty."""
     body = None if call.response is None or not call.request.target.method else call.response.decoded()
     return type(body) is dict and not body.keys() <= {*STATUS_FIELDS, "message"}
 
 
-def _why_no_creation(call: Call) -> str:
+def _why_no_creation(call: RecordedRequest) -> str:
     # The verb of a route may come before its object, as in `/dns/delete/example.com`.
     verb = next(filter(verb_of, reversed(call.route.split("/")[1:])), "")
     if is_repeatable(verb):
@@ -150,7 +150,7 @@ def _why_no_creation(call: Call) -> str:
     return _name_of_harmless_caller(call)
 
 
-def _name_of_harmless_caller(call: Call) -> str:
+def _name_of_harmless_caller(call: RecordedRequest) -> str:
     """The path of a POST often has no verb, but the function that sends it does."""
     for caller in call.callers if call.request.target.method else ():
         name = caller.code.co_name

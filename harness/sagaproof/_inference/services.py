@@ -8,7 +8,7 @@ from typing import Final
 
 from sagaproof._inference.guesses import ServiceGuess, WriteGuess
 from sagaproof._inference.recorded_rows import RecordedConsequences
-from sagaproof._inference.recording import REJECTION, Call, Recording, Run
+from sagaproof._inference.recording import REJECTION, RecordedRequest, Recording, Run
 from sagaproof._inference.request_kinds import is_upsert, shows_creation
 from sagaproof._inference.undos import guess_restore, guess_routine_undo, guess_seen_undo, new_ids
 from sagaproof._inference.write_watcher import is_plain_read
@@ -54,7 +54,7 @@ def _add_evidence(recording: Recording, services: dict[str, ServiceGuess]) -> No
                 services[call.address].errors |= evidence_for(call.request)
 
 
-def _allow_usual_repeats(calls: Sequence[Call], services: dict[str, ServiceGuess]) -> None:
+def _allow_usual_repeats(calls: Sequence[RecordedRequest], services: dict[str, ServiceGuess]) -> None:
     """A write is safe to repeat if that happens without a fault, or if reads share its route (GraphQL)."""
     requests = list(map(_identity_of, calls))
     for call, request in zip(calls, requests, strict=True):
@@ -66,7 +66,7 @@ def _allow_usual_repeats(calls: Sequence[Call], services: dict[str, ServiceGuess
         service.reads = [route for route in service.reads if route not in service.writes]
 
 
-def _identity_of(call: Call) -> tuple[object, ...]:
+def _identity_of(call: RecordedRequest) -> tuple[object, ...]:
     """Return what a repeat has in common with a request. One that creates another object is no repeat."""
     created = new_ids(call) if shows_creation(call) else set()
     return call.request.target, call.request.query, call.data, created
@@ -96,12 +96,12 @@ def _guess_from_faults(recording: Recording, services: dict[str, ServiceGuess]) 
         service.canned |= is_untried_alert or (known is None and not call.is_mocked)
 
 
-def _not_plain_reads(run: Run) -> Iterator[tuple[int, Call]]:
+def _not_plain_reads(run: Run) -> Iterator[tuple[int, RecordedRequest]]:
     """Yield the calls that need a declaration: writes, and reads that look like writes."""
     return ((index, call) for index, call in enumerate(run.calls) if not is_plain_read(call.request.target))
 
 
-def _guess_repeats(call: Call, service: ServiceGuess, write: WriteGuess) -> None:
+def _guess_repeats(call: RecordedRequest, service: ServiceGuess, write: WriteGuess) -> None:
     """Guess what makes a write safe to repeat."""
     target = call.request.target
     if name := next(filter(is_idempotency_key, dict(call.request.headers)), None):
@@ -119,7 +119,7 @@ def _guess_repeats(call: Call, service: ServiceGuess, write: WriteGuess) -> None
         write.options["idempotent"] = True
 
 
-def _guess_other(call: Call, service: ServiceGuess) -> None:
+def _guess_other(call: RecordedRequest, service: ServiceGuess) -> None:
     """Declare a call that was made only after a failure and is the undo of no write."""
     route = service.adopt(call.route, call)
     if service.route_of(call) is not None:
@@ -132,7 +132,7 @@ def _guess_other(call: Call, service: ServiceGuess) -> None:
         service.writes[route] = WriteGuess({"alert": True}, "called only after a failure, to escalate it")
 
 
-def _why_no_pivot(call: Call, recording: Recording) -> str:
+def _why_no_pivot(call: RecordedRequest, recording: Recording) -> str:
     """Return what the runs show against a write being the point of no return."""
     runs = [run for run in recording.faulted if run.fault == REJECTION and not run.form]
     for run in runs:
@@ -146,7 +146,7 @@ def _why_no_pivot(call: Call, recording: Recording) -> str:
     return ""
 
 
-def _guess_pivot(call: Call, write: WriteGuess, *, is_last: bool) -> None:
+def _guess_pivot(call: RecordedRequest, write: WriteGuess, *, is_last: bool) -> None:
     if call.is_update:
         write.comment = 'an update, and no undo was seen; add undo= or effect="irreversible" if one applies'
     elif call.is_named_irreversible:

@@ -16,14 +16,14 @@ from sagaproof._checks.rules.trial import (
     Reaction,
     Rerun,
     Retries,
-    Step,
     Trial,
     Trials,
+    TrialStep,
 )
 from sagaproof._inference.outcomes import describe_result, guess_claim, has_failed, is_status
 from sagaproof._inference.reactions import Place, Trace, shows_failure
 from sagaproof._inference.recorded_rows import RecordedConsequences
-from sagaproof._inference.recording import ERROR_PAGE, Call, Recording, Run
+from sagaproof._inference.recording import ERROR_PAGE, RecordedRequest, Recording, Run
 from sagaproof._inference.request_kinds import (
     created_ids,
     is_mere_guess,
@@ -77,7 +77,7 @@ class TrialBuilder:
             clean_ups=list(self.runs)[len(faulted) :],
         )
 
-    def unlinked_removals(self, trial: Trial) -> list[Step]:
+    def unlinked_removals(self, trial: Trial) -> list[TrialStep]:
         """Return the removals of an error path that are no declared undo, and that the checks thus miss."""
         undos = {
             one.operation.full
@@ -148,7 +148,7 @@ class TrialBuilder:
 
     # Calls ----------------------------------------------------------------------------------------------
 
-    def _steps(self, run: Run, consequences: RecordedConsequences) -> list[Step]:
+    def _steps(self, run: Run, consequences: RecordedConsequences) -> list[TrialStep]:
         attempts = _attempts_of(run)
         steps = []
         for call in consequences.first.calls:
@@ -164,8 +164,12 @@ class TrialBuilder:
         return steps
 
     def _request_step(
-        self, call: model.Call, attempts: list[Call], state: State | None, consequences: RecordedConsequences
-    ) -> Step:
+        self,
+        call: model.Call,
+        attempts: list[RecordedRequest],
+        state: State | None,
+        consequences: RecordedConsequences,
+    ) -> TrialStep:
         request = attempts[-1]
         # A call that has failed has no response to show what it does.
         alike = (one for one in self._usual.calls if one.endpoint == request.endpoint)
@@ -177,7 +181,7 @@ class TrialBuilder:
             kind = Kind.UPDATE
         name = call.operation.full
         callers = (caller for caller in reversed(request.callers) if not caller.is_wrapper)
-        return Step(
+        return TrialStep(
             call=call,
             name=name if call.operation.writes else f"{call.operation.system} {request.route}",
             kind=kind,
@@ -198,11 +202,11 @@ class TrialBuilder:
             keeps_state=consequences.keeps_state(request),
         )
 
-    def _commit_step(self, call: model.Call, state: State | None) -> Step:
+    def _commit_step(self, call: model.Call, state: State | None) -> TrialStep:
         rows = [change for effect in call.effects for change in effect.changes]
         # One `commit()` may store either a success or a failure, so only its rows can tell.
         usual = (commit for commit in self._usual.commits if commit.site == call.first.site)
-        return Step(
+        return TrialStep(
             call=call,
             name=call.operation.full,
             kind=Kind.COMMIT,
@@ -213,17 +217,17 @@ class TrialBuilder:
             keeps_state=True,
         )
 
-    def _declared(self, call: Call) -> Write | None:
+    def _declared(self, call: RecordedRequest) -> Write | None:
         service = self._services.get(call.address)
         writes = sorted(service.writes if service else (), key=lambda write: len(write.route.parameters))
         method = call.request.target.method
         return next((write for write in writes if write.route.match(method, call.path) is not None), None)
 
-    def _is_declared_read(self, call: Call) -> bool:
+    def _is_declared_read(self, call: RecordedRequest) -> bool:
         service, method = self._services.get(call.address), call.request.target.method
         return service is not None and any(one.match(method, call.path) is not None for one in service.reads)
 
-    def _key(self, call: Call) -> object:
+    def _key(self, call: RecordedRequest) -> object:
         declared = self._declared(call)
         name = None if declared is None else declared.key or self._services[call.address].key
         if declared is not None and declared.key is False:
@@ -239,7 +243,7 @@ class TrialBuilder:
             return Outcome.FAILURE
         return Outcome.OTHER if changes(run.ending, self._recording.endings) else Outcome.SAME
 
-    def _reaction(self, run: Run, failed: Step, fault: Fault, control: Run) -> Reaction:
+    def _reaction(self, run: Run, failed: TrialStep, fault: Fault, control: Run) -> Reaction:
         trace, usual = run.trace, control.trace
         new_lines = trace.lines - usual.lines
         # A line such as `if failed: print(...)` runs in any case, but has output only after a failure.
@@ -293,7 +297,7 @@ class TrialBuilder:
             return Crash(bug.error, bug.text, place, is_in_handler, bug.is_certain, doubt)
         return None
 
-    def _retries(self, run: Run, failed: Step) -> Iterator[Retries]:
+    def _retries(self, run: Run, failed: TrialStep) -> Iterator[Retries]:
         """Yield the repetitions of the failed request."""
         first = run.failed_call
         if first is None or not failed.is_write:
@@ -309,7 +313,7 @@ class TrialBuilder:
         elif (retries := self._copies(run, failed, first)) is not None:
             yield retries
 
-    def _restarts(self, run: Run, steps: Sequence[Step], failed: Step) -> Iterator[Retries]:
+    def _restarts(self, run: Run, steps: Sequence[TrialStep], failed: TrialStep) -> Iterator[Retries]:
         """Yield the earlier writes that the code makes again, as a retry of several steps does."""
         usual = Counter(call.point.operation for call in self._usual.calls)
         surplus = Counter(step.name for step in steps if step.stays) - usual
@@ -322,7 +326,7 @@ class TrialBuilder:
                 del surplus[step.name]  # one example of an operation is enough
                 yield retries
 
-    def _copies(self, run: Run, step: Step, first: Call) -> Retries | None:
+    def _copies(self, run: Run, step: TrialStep, first: RecordedRequest) -> Retries | None:
         later = list(dropwhile(lambda call: call is not first, run.calls))[1:]
         copies = [call for call in later if call.endpoint == first.endpoint and self._is_copy(call, first)]
         if self._key(first) is None:
@@ -335,7 +339,7 @@ class TrialBuilder:
         excuse = "the code looks it up first, and the test's response to that is canned" if is_look_up else ""
         return Retries(step, 1 + len(copies), self.why_harmless(first) or excuse)
 
-    def _is_copy(self, call: Call, first: Call) -> bool:
+    def _is_copy(self, call: RecordedRequest, first: RecordedRequest) -> bool:
         """Whether the application's own retry makes a service apply a request again."""
         assert call.event is not None
         assert first.event is not None
@@ -345,7 +349,9 @@ class TrialBuilder:
             return self._key(call) != self._key(first) and call.callers == first.callers
         return call.event.args == first.event.args
 
-    def _without_other_items(self, run: Run, first: Call, copies: list[Call]) -> list[Call]:
+    def _without_other_items(
+        self, run: Run, first: RecordedRequest, copies: list[RecordedRequest]
+    ) -> list[RecordedRequest]:
         """Leave out the next items of a loop, if they differ only in values that the history masks."""
         usual = _count_applied(self._usual, first)
         if usual < 2:
@@ -355,7 +361,7 @@ class TrialBuilder:
         surplus = max(_count_applied(run, first) - usual, 0)
         return exact or copies[:surplus]
 
-    def why_harmless(self, call: Call) -> str:
+    def why_harmless(self, call: RecordedRequest) -> str:
         """Return why a second copy of a write may do no harm, by its declaration or else by a guess."""
         declared, name = self._declared(call), call.point.operation
         guarantees = (kind for glob, kind in self._settings.delivery if is_named_by(name, glob))
@@ -380,16 +386,16 @@ class TrialBuilder:
         return Rerun(outcome, made, list(map(self._key, writes)), next(refused, ""))
 
 
-def _attempts_of(run: Run) -> dict[int, list[Call]]:
+def _attempts_of(run: Run) -> dict[int, list[RecordedRequest]]:
     """Return the requests of each logical call, by its index in the history."""
-    attempts: dict[int, list[Call]] = {}
+    attempts: dict[int, list[RecordedRequest]] = {}
     for call in run.calls:
         if call.event is not None:
             attempts.setdefault(call.event.call, []).append(call)
     return attempts
 
 
-def _count_applied(run: Run, request: Call) -> int:
+def _count_applied(run: Run, request: RecordedRequest) -> int:
     """Count the requests that reach their service, and that the history cannot tell from this one."""
     assert request.event is not None
     applied = [call for call in run.calls if call.endpoint == request.endpoint and call.response is not None]
@@ -400,7 +406,7 @@ def _output_of(trace: Trace) -> Counter[Place]:
     return Counter(one.place for one in trace.statements if not one.receiver and not one.is_mocked)
 
 
-def _emptied_field(first: Call, retry: Call) -> str:
+def _emptied_field(first: RecordedRequest, retry: RecordedRequest) -> str:
     """Return the field that is empty in a retry, if that is all that it differs in."""
     if first.callers[:1] != retry.callers[:1]:
         return ""

@@ -14,7 +14,7 @@ from urllib.parse import unquote
 
 from sagaproof._inference.guesses import unique_name
 from sagaproof._inference.reactions import Reactions
-from sagaproof._inference.recording import Call, Form
+from sagaproof._inference.recording import Form, RecordedRequest
 from sagaproof._inference.undos import returned_values
 from sagaproof._inference.write_watcher import WriteWatcher, is_in_queued_task, is_plain_read, safe_route
 from sagaproof._intercept.dispatcher import Decoded, Dispatcher
@@ -51,7 +51,7 @@ _JSON_STRING: Final = re.compile(rb'"(?:[^"\\]++|\\.)*+"')
 class _Service(ObservedSystem):
     """A service that notes what its backend does with each call. A call without a mock succeeds."""
 
-    def __init__(self, spec: ObservedService, calls: dict[int, Call]) -> None:
+    def __init__(self, spec: ObservedService, calls: dict[int, RecordedRequest]) -> None:
         super().__init__(spec)
         self._calls = calls
 
@@ -131,11 +131,11 @@ class UndeclaredServices(Dispatcher):
         self._reactions = reactions
         self._around_saga = around_saga
         self._by_address: dict[str, _Service] = {}
-        self._calls: dict[int, Call] = {}
+        self._calls: dict[int, RecordedRequest] = {}
         """The calls of the latest run, by the identity of the arguments that their events share."""
         self._arguments: list[object] = []
         """Keeps those arguments alive, so that no identity is used twice."""
-        self._previous: list[Call] = []
+        self._previous: list[RecordedRequest] = []
         """The calls of the run before this one."""
         self._varying: dict[tuple[object, ...], set[int]] = {}
         """For each place that sends requests, the segments of their paths that fault-free runs differ in."""
@@ -145,7 +145,7 @@ class UndeclaredServices(Dispatcher):
         """Always true, although the services are not known before the first run."""
         return True
 
-    def calls_of(self, history: History) -> list[Call]:
+    def calls_of(self, history: History) -> list[RecordedRequest]:
         """Return the requests of the latest run, each with its event. Commits are no requests."""
         events = (event for event in history.of(Called) if id(event.args) in self._calls)
         calls = [replace(self._calls[id(event.args)], event=event) for event in events]
@@ -257,7 +257,7 @@ class UndeclaredServices(Dispatcher):
             is_queued = is_in_queued_task()
             is_deferred = is_queued and self._watcher.is_in_enqueued_task()
             kept = without_stack(request)
-            self._calls[id(arguments)] = Call(
+            self._calls[id(arguments)] = RecordedRequest(
                 address, path, route, kept, plain(request.params), callers, is_queued, is_deferred, ids
             )
         return decoded

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from urllib.parse import unquote
 
 from sagaproof._inference.guesses import ServiceGuess, WriteGuess
-from sagaproof._inference.recording import Call
+from sagaproof._inference.recording import RecordedRequest
 from sagaproof._inference.write_watcher import is_secret, safe_route
 from sagaproof._model.matching import without_numbers
 from sagaproof._problems.cause import names_money
@@ -37,7 +37,7 @@ class _Link(NamedTuple):
     undo: Undo
 
 
-def returned_values(call: Call) -> Iterator[tuple[str, str]]:
+def returned_values(call: RecordedRequest) -> Iterator[tuple[str, str]]:
     """Yield the values in a response, each with the `ref=` that reads it."""
     if call.response is None:
         return
@@ -48,7 +48,7 @@ def returned_values(call: Call) -> Iterator[tuple[str, str]]:
         yield "Location", location.rstrip("/").rpartition("/")[2]
 
 
-def guess_seen_undo(call: Call, earlier: Sequence[Call], service: ServiceGuess) -> None:
+def guess_seen_undo(call: RecordedRequest, earlier: Sequence[RecordedRequest], service: ServiceGuess) -> None:
     """If a call that was made after a failure names the object of an earlier write, make it its undo."""
     declared = service.route_of(call)
     if declared in service.writes:
@@ -62,7 +62,7 @@ def guess_seen_undo(call: Call, earlier: Sequence[Call], service: ServiceGuess) 
         write.comment = "this undo was called after a failure"
 
 
-def guess_restore(call: Call, earlier: Sequence[Call], service: ServiceGuess) -> None:
+def guess_restore(call: RecordedRequest, earlier: Sequence[RecordedRequest], service: ServiceGuess) -> None:
     """If an error path gives the fields of an earlier update other values, make that update its own undo."""
     write, values = service.write_of(call), list(leaves(call.data))
     if write is None or "undo" in write.options or is_undo(call.route):
@@ -76,7 +76,7 @@ def guess_restore(call: Call, earlier: Sequence[Call], service: ServiceGuess) ->
         write.comment = "this update was made again with other values after a failure"
 
 
-def _removes_by_handle(call: Call, write: Call) -> bool:
+def _removes_by_handle(call: RecordedRequest, write: RecordedRequest) -> bool:
     """Whether a call such as `worker.remove()` removes what a write has created, without naming it."""
     is_bare = (
         not call.request.target.method and not targets_of(call) and is_undo(call.route.rpartition(".")[2])
@@ -86,7 +86,7 @@ def _removes_by_handle(call: Call, write: Call) -> bool:
     return is_bare and (is_on_result or (is_same_kind and any(removals_of(write.route))))
 
 
-def _has_stray_id(call: Call, write: Call, earlier: Sequence[Call]) -> bool:
+def _has_stray_id(call: RecordedRequest, write: RecordedRequest, earlier: Sequence[RecordedRequest]) -> bool:
     """Whether a request would undo a creation, but for an id that no earlier call has taken or returned."""
     named = list((Route.parse(call.route).match(call.request.target.method, call.path) or {}).values())
     collection = nouns_of(write.route.rstrip("/").rpartition("/")[2])
@@ -97,7 +97,9 @@ def _has_stray_id(call: Call, write: Call, earlier: Sequence[Call]) -> bool:
     return own is not None and named[-1] not in known and without_numbers(named[-1]) == without_numbers(own)
 
 
-def _links(call: Call, earlier: Sequence[Call], service: ServiceGuess) -> Iterator[_Link]:
+def _links(
+    call: RecordedRequest, earlier: Sequence[RecordedRequest], service: ServiceGuess
+) -> Iterator[_Link]:
     """Yield the ways in which a call names an object of an earlier write."""
     method, own_route = call.request.target.method, call.route
     is_named_as_undo = is_undo(own_route) or method in {"PUT", "PATCH"}
@@ -128,7 +130,9 @@ def _links(call: Call, earlier: Sequence[Call], service: ServiceGuess) -> Iterat
                 yield _Link(rank, route, path, undo._replace(route=safe))
 
 
-def reverses(call: Call, earlier: Mapping[int, Call], *, is_error_path: bool) -> list[int]:
+def reverses(
+    call: RecordedRequest, earlier: Mapping[int, RecordedRequest], *, is_error_path: bool
+) -> list[int]:
     """Return the keys of the earlier writes of which nothing is left after a call.
 
     This takes more than `guess_seen_undo`, since a comment on an object has its id too.
@@ -164,7 +168,7 @@ def reverses(call: Call, earlier: Mapping[int, Call], *, is_error_path: bool) ->
     return []
 
 
-def _belongs_to(write: Call, ids: set[str]) -> bool:
+def _belongs_to(write: RecordedRequest, ids: set[str]) -> bool:
     """Whether a write goes away with an object: it updates it, or adds something below its address."""
     if write.is_update and ids & targets_of(write):
         return True
@@ -172,7 +176,7 @@ def _belongs_to(write: Call, ids: set[str]) -> bool:
     return not is_lasting and not ids.isdisjoint(unquote(write.path).split("/"))
 
 
-def _overwrites(call: Call, write: Call) -> bool:
+def _overwrites(call: RecordedRequest, write: RecordedRequest) -> bool:
     """Whether an update gives the fields that another has set new values."""
     old, new = (list(leaves(one.data)) for one in (write, call))
     # In the call of a method, the first argument names the object.
@@ -180,7 +184,7 @@ def _overwrites(call: Call, write: Call) -> bool:
     return call.is_update and is_same_object and old != new and dict(old).keys() <= dict(new).keys()
 
 
-def targets_of(call: Call) -> set[str]:
+def targets_of(call: RecordedRequest) -> set[str]:
     """Return the values that may name the object of a call. An id early in a path is that of its parent."""
     method = call.request.target.method
     segments = [unquote(segment) for segment in call.path.strip("/").split("/")]
@@ -190,7 +194,7 @@ def targets_of(call: Call) -> set[str]:
     return {*segments[-2:], *fields} if method else fields
 
 
-def new_ids(call: Call) -> set[str]:
+def new_ids(call: RecordedRequest) -> set[str]:
     """Return the ids near the top of a response that the request did not have."""
     sent = {value for _, value in sent_values(call, call.route)}
     values = ((ref, value) for ref, value in returned_values(call) if ref.count(".") <= 1)
@@ -202,7 +206,7 @@ def _is_bare_id(ref: str, value: str) -> bool:
     return ref == "." and " " not in value and any(map(str.isdigit, value))
 
 
-def sent_values(call: Call, route: str) -> list[tuple[str, str]]:
+def sent_values(call: RecordedRequest, route: str) -> list[tuple[str, str]]:
     """Return the parameters and the fields of a request, each with its path."""
     parameters = Route.parse(route).match(call.request.target.method, call.path) or {}
     sent = [*parameters.items(), *leaves(call.data)]
@@ -215,7 +219,7 @@ def nouns_of(route: str) -> set[str]:
     return {word.removesuffix("s") for word in words_of(path) if len(word) > 2 and not verb_of(word)}
 
 
-def guess_routine_undo(call: Call, later: Sequence[Call], write: WriteGuess) -> None:
+def guess_routine_undo(call: RecordedRequest, later: Sequence[RecordedRequest], write: WriteGuess) -> None:
     """A step that the saga reverses in the end should also be reversed after a failure."""
     closing = {*ends_of(call.route), *removals_of(call.route)}
     undo = next((one.path for one in later if one.address == call.address and one.path in closing), None)

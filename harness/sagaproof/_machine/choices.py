@@ -16,7 +16,7 @@ from typing import Any
 from sagaproof._machine.arguments import UNKNOWN, Argument, ResultField, Signature
 from sagaproof._machine.drawing import Draw
 from sagaproof._machine.live_run import LiveRun
-from sagaproof._machine.run_script import Trials
+from sagaproof._machine.run_script import ScriptRuns
 from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._machine.working_calls import ready_arguments
 from sagaproof._model.fault_table import FAULTS
@@ -33,7 +33,7 @@ Call = tuple[str, Mapping[str, Any]]
 class Choices:
     """Draws the calls, writes and weighted faults for the rules of one machine."""
 
-    def __init__(self, vocabulary: Vocabulary, trials: Trials) -> None:
+    def __init__(self, vocabulary: Vocabulary, trials: ScriptRuns) -> None:
         self.vocabulary = vocabulary
         # Half are the core faults, a quarter the plain ones, and the last quarter has every fault once.
         size = len(trials.kinds)

@@ -18,7 +18,7 @@ from sagaproof._machine.live_run import LiveRun
 from sagaproof._machine.probes import Prober
 from sagaproof._machine.references import by_call_id
 from sagaproof._machine.routes import Offer
-from sagaproof._machine.run_script import Trials
+from sagaproof._machine.run_script import ScriptRuns
 from sagaproof._machine.schemas import ArgumentSchema, CannotGenerate, schema_of
 from sagaproof._machine.tool_effects import count_calls, count_effects, is_declared_write
 from sagaproof._machine.vocabulary import Signatures, Vocabulary
@@ -43,7 +43,7 @@ Listed = Mapping[str, Mapping[str, Sequence[Any]]]
 
 
 def discover(
-    trials: Trials, tools: Listed, irreversible: Iterable[str], scripts: Sequence[Script]
+    trials: ScriptRuns, tools: Listed, irreversible: Iterable[str], scripts: Sequence[Script]
 ) -> Vocabulary:
     """Return the vocabulary of a machine. If the user lists `tools`, only those are called.
 
@@ -59,7 +59,7 @@ def discover(
 
 class _Discovery:
     def __init__(
-        self, trials: Trials, listed: Listed, irreversible: Sequence[str], scripts: Sequence[Script]
+        self, trials: ScriptRuns, listed: Listed, irreversible: Sequence[str], scripts: Sequence[Script]
     ) -> None:
         self._trials = trials
         self._listed = listed

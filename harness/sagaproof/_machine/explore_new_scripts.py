@@ -17,7 +17,7 @@ from typing import Final
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._machine.arguments import ResultField
 from sagaproof._machine.live_run import LiveRun
-from sagaproof._machine.run_script import Kind, Place, Trial, Trials, classes_by_point, is_shared
+from sagaproof._machine.run_script import Kind, Place, ScriptRun, ScriptRuns, classes_by_point, is_shared
 from sagaproof._machine.session import Promotion, Session, Violation
 from sagaproof._model.event import AtPoint
 from sagaproof._model.fault_table import FAULTS
@@ -52,7 +52,7 @@ def unwind_after_each_tool(session: Session, *, gives_up: bool) -> Iterator[Viol
                 yield violation
 
 
-def _stacks(session: Session, *, gives_up: bool) -> Iterator[Trial]:
+def _stacks(session: Session, *, gives_up: bool) -> Iterator[ScriptRun]:
     """Call each tool after the reversible writes that have succeeded, and a write after each pivot.
 
     The stack of writes begins anew when the agent's turn limit or its handoffs leave no way to go on.
@@ -112,7 +112,7 @@ def _run_of(session: Session, tools: list[str]) -> LiveRun:
 class _Failures:
     """Fails the last tool call of each script, and each compensation that no earlier script had."""
 
-    def __init__(self, trials: Trials) -> None:
+    def __init__(self, trials: ScriptRuns) -> None:
         self._trials = trials
         self._failed_undos: set[Hashable] = set()
 
@@ -273,7 +273,7 @@ def fail_each_tool(session: Session) -> Iterator[Violation]:
                 yield violation
 
 
-def _faults_in_last_turn(trials: Trials, usual: History) -> Iterator[History]:
+def _faults_in_last_turn(trials: ScriptRuns, usual: History) -> Iterator[History]:
     script = usual.script
     points = {event.point for event in usual.events[usual.asked_at[-1] :] if isinstance(event, AtPoint)}
     for place in trials.places(usual):
@@ -298,7 +298,7 @@ def fill_matrix(session: Session) -> Iterator[Violation]:
                     yield violation
 
 
-def _first_place(trials: Trials, history: History, step: tuple[str, Phase]) -> Place | None:
+def _first_place(trials: ScriptRuns, history: History, step: tuple[str, Phase]) -> Place | None:
     """Return the first place of an operation in a phase."""
     classes = classes_by_point(history)
     return next((place for place in trials.places(history) if classes[place.point][:2] == step), None)

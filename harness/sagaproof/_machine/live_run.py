@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 
 from sagaproof._inject.live import Progress
 from sagaproof._machine.routes import Offer, Routes
-from sagaproof._machine.run_script import Trials
+from sagaproof._machine.run_script import ScriptRuns
 from sagaproof._machine.script_draft import Draft
 from sagaproof._machine.tool_effects import Activity, activity_in, without_closing_calls
 from sagaproof._model.event import Called, ToolRequested, Wrote
@@ -56,7 +56,7 @@ class LiveRun:
     each call.
     """
 
-    def __init__(self, trials: Trials, routes: Routes, *, fault_free: bool = False) -> None:
+    def __init__(self, trials: ScriptRuns, routes: Routes, *, fault_free: bool = False) -> None:
         self.draft = Draft()
         self.armed: list[ArmedFault] = []
         self.progress = Progress({})

@@ -12,7 +12,7 @@ from sagaproof._intercept.databases.system import Database
 from sagaproof._intercept.dispatcher import UndeclaredWrites
 from sagaproof._machine.live_run import LiveRun, MadeCall
 from sagaproof._machine.routes import Handoff, Routes
-from sagaproof._machine.run_script import Trials
+from sagaproof._machine.run_script import ScriptRuns
 from sagaproof._machine.tool_effects import Activity, count_effects
 from sagaproof._model.event import Applied, ToolReturned
 from sagaproof._wire.vendor import NotModelled
@@ -43,7 +43,7 @@ class Prober:
         errors: The tools that reach for a host or a route that the test lacks, with that error.
     """
 
-    def __init__(self, trials: Trials) -> None:
+    def __init__(self, trials: ScriptRuns) -> None:
         self.routes = Routes()
         self.writers: set[str] = set()
         self.callers: set[str] = set()

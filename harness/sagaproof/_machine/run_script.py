@@ -54,7 +54,7 @@ class Place(NamedTuple):
 
 
 @dataclass(slots=True)
-class Trial:
+class ScriptRun:
     """A judged run of a script under a plan.
 
     Attributes:
@@ -85,7 +85,7 @@ class Trial:
         return self.verdicts.violations
 
 
-class Trials:
+class ScriptRuns:
     """The runs of one machine at one level. `conclude` sets `campaign` and `sometimes`."""
 
     def __init__(self, subject: Subject, settings: Settings, runner: Runner) -> None:
@@ -136,10 +136,10 @@ class Trials:
         aborted.is_aborted = True
         return aborted
 
-    def judged(self, history: History) -> Trial:
+    def judged(self, history: History) -> ScriptRun:
         """Apply the checks to a run and diagnose its violations. Raises `InternalError` if a check raises."""
         if not can_be_judged(history):
-            return Trial(history.script, history.plan, history, Verdicts({}, frozenset()), (), {})
+            return ScriptRun(history.script, history.plan, history, Verdicts({}, frozenset()), (), {})
         verdicts = self._judge.judge(history)
         if self._judge.errors:
             raise InternalError(self._judge.errors[0].text)
@@ -160,24 +160,24 @@ class Trials:
             is_known = any(known.covers(cause.symptoms) for known in self.settings.accepted)
             if not is_known and not self.settings.accepts(cause):
                 problems.setdefault(Kind(str(cause.mistake)), (slug, cause))
-        return Trial(history.script, history.plan, history, verdicts, causes, problems)
+        return ScriptRun(history.script, history.plan, history, verdicts, causes, problems)
 
-    def kept(self, trial: Trial) -> None:
+    def kept(self, trial: ScriptRun) -> None:
         """Count a generated example in the campaign."""
         self._sampler.add(*_sampled(trial))
 
-    def of(self, script: Script, plan: Plan) -> Trial:
+    def of(self, script: Script, plan: Plan) -> ScriptRun:
         """Run and judge a script under a plan."""
         fault_free = self.fault_free(script)
         return self.judged(self.runner.run(script, plan, fault_free) if plan else fault_free)
 
-    def conclude(self, found: Mapping[Kind, Trial], omitted: Container[str] = ()) -> None:
+    def conclude(self, found: Mapping[Kind, ScriptRun], omitted: Container[str] = ()) -> None:
         """Finish the campaign, with a shrunk trial as the example of each problem but the `omitted` ones."""
         shrunk = [(*_sampled(trial), kind.problem) for kind, trial in found.items()]
         self.campaign = self._sampler.conclude(shrunk, omitted)
         self.sometimes = self.campaign.sometimes
 
-    def campaign_of(self, trial: Trial) -> Campaign:
+    def campaign_of(self, trial: ScriptRun) -> Campaign:
         """Return a campaign that consists of one trial."""
         return Sampler(self.subject, self.settings, self.runner).conclude([(*_sampled(trial), None)])
 
@@ -279,7 +279,7 @@ def is_shared(operation: Operation) -> bool:
     return operation.is_commit or operation.full in RELAYS
 
 
-def _sampled(trial: Trial) -> tuple[JudgedRun, Iterable[PointClass]]:
+def _sampled(trial: ScriptRun) -> tuple[JudgedRun, Iterable[PointClass]]:
     return JudgedRun(trial.history, trial.verdicts, trial.causes), classes_by_point(trial.history).values()
 
 
@@ -311,7 +311,7 @@ class Found(AssertionError):
     kind: ClassVar[Kind]
 
 
-def kind_of(trial: Trial) -> Kind | None:
+def kind_of(trial: ScriptRun) -> Kind | None:
     """Return the most harmful problem of a trial, if it has one that is not accepted."""
     return next(iter(trial.problems), None)
 

@@ -29,7 +29,7 @@ from sagaproof._machine.explore_new_scripts import (
 )
 from sagaproof._machine.profiles import is_saved_only
 from sagaproof._machine.rules import AgentRules
-from sagaproof._machine.run_script import Kind, Trials
+from sagaproof._machine.run_script import Kind, ScriptRuns
 from sagaproof._machine.session import SearchEnded, Session, Violation
 from sagaproof._machine.tool_table import judge_table_runs, tabulate_tools
 from sagaproof._model.notice import note
@@ -144,7 +144,7 @@ class _Search:
         self._generate(min(self._how.max_examples, _EXAMPLES_WITHOUT_EFFECT), fault_free=True)
         return not (session.tables.effects or session.seen) and self._user_error is None
 
-    def _begin_level(self, trials: Trials) -> None:
+    def _begin_level(self, trials: ScriptRuns) -> None:
         session = self._session
         session.begin_level(trials)
         self._raised.clear()

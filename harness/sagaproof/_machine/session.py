@@ -14,7 +14,7 @@ from sagaproof._checks.mistakes import is_specific
 from sagaproof._machine.choices import Choices
 from sagaproof._machine.codegen import source_of
 from sagaproof._machine.live_run import LiveRun
-from sagaproof._machine.run_script import Kind, Trial, Trials, can_be_judged, kind_of
+from sagaproof._machine.run_script import Kind, ScriptRun, ScriptRuns, can_be_judged, kind_of
 from sagaproof._machine.shrinking import run_if_possible, shrunk
 from sagaproof._machine.statistics import Matrix, Tables, ToolCount
 from sagaproof._machine.untested_tools import untested_tools
@@ -42,7 +42,7 @@ would make several hundred more, each of them a run of the agent, and `shrunk` c
 class Violation(AssertionError):
     """An example violates a check. Hypothesis shrinks it, and then it is reported as a `Found`."""
 
-    def __init__(self, trial: Trial, kind: Kind) -> None:
+    def __init__(self, trial: ScriptRun, kind: Kind) -> None:
         super().__init__(f"{kind.problem} under {trial.plan or 'no fault'}")
         self.trial, self.kind = trial, kind
 
@@ -90,7 +90,7 @@ class Session:
         on_problem: Is called when a level first shows a kind of problem, long before the search ends.
     """
 
-    def __init__(self, levels: Sequence[Trials], vocabulary: Vocabulary) -> None:
+    def __init__(self, levels: Sequence[ScriptRuns], vocabulary: Vocabulary) -> None:
         self.levels = levels
         self.vocabulary = vocabulary
         self.begin_level(levels[-1])
@@ -118,15 +118,15 @@ class Session:
         self._tools_used: set[str] = set()
         self._has_rollback = False
 
-    def begin_level(self, trials: Trials) -> None:
+    def begin_level(self, trials: ScriptRuns) -> None:
         """Search at one of the `levels`. What was found or tried at another does not count for it."""
         self.trials = trials
         self.choices = Choices(self.vocabulary, trials)
         self.matrix = Matrix(trials.settings.faults)
         self.coverage = Coverage()
-        self.seen: dict[Kind, Trial] = {}
-        self._by_cause: dict[Cause, Trial] = {}
-        self.found: dict[Kind, Trial] = {}
+        self.seen: dict[Kind, ScriptRun] = {}
+        self._by_cause: dict[Cause, ScriptRun] = {}
+        self.found: dict[Kind, ScriptRun] = {}
         self.first: dict[Kind, int] = {}
         self.passed_over: set[Kind] = set()
         self.omitted: set[Kind] = set()
@@ -196,7 +196,7 @@ class Session:
         self._is_shrinking, self._smallest = True, Violation(trial, kind)
         raise self._smallest
 
-    def end_run(self) -> Trial:
+    def end_run(self) -> ScriptRun:
         """End the current run, and return it with its verdicts. It is not counted."""
         run = self._run
         assert run is not None
@@ -209,7 +209,7 @@ class Session:
             )
         return self.trials.judged(self._compared(history))
 
-    def _failing_kind(self, trial: Trial) -> Kind | None:
+    def _failing_kind(self, trial: ScriptRun) -> Kind | None:
         """Return the kind of problem with which an example fails the current search."""
         if self._only_counts:
             return None
@@ -217,7 +217,7 @@ class Session:
             return self._smallest.kind if self._smallest.kind in trial.problems else None
         return next((kind for kind in trial.problems if kind not in self.passed_over), None)
 
-    def replayed(self, violation: Violation) -> Trial | None:
+    def replayed(self, violation: Violation) -> ScriptRun | None:
         """Run the script and plan of a violation. Return None unless they show the same problem."""
         try:
             trial = self.trials.of(violation.trial.script, violation.trial.plan)
@@ -235,7 +235,7 @@ class Session:
             return
         is_worst, is_symptom = kind_of(trial) == kind, self._is_symptom(trial, kind)
 
-        def fails(smaller: Trial) -> bool:
+        def fails(smaller: ScriptRun) -> bool:
             if not is_symptom and self._is_symptom(smaller, kind):
                 return False
             # A worse problem in the same run would take over its regression test.
@@ -243,7 +243,7 @@ class Session:
 
         self.found[kind] = shrunk(self.trials, trial, fails)
 
-    def _is_symptom(self, trial: Trial, kind: Kind) -> bool:
+    def _is_symptom(self, trial: ScriptRun, kind: Kind) -> bool:
         """Return whether the report would file this example under another mistake at the same step."""
         accepts = self.trials.settings.accepts
         known = {(cause.mistake, cause.step) for cause in self._by_cause if not accepts(cause)}
@@ -253,7 +253,7 @@ class Session:
             if cause.mistake == kind.problem
         )
 
-    def failing_below(self) -> tuple[Trials, Trial] | None:
+    def failing_below(self) -> tuple[ScriptRuns, ScriptRun] | None:
         """Return the lowest level below this one at which a shrunk example fails too, with its run there."""
         for lower in self.levels[: self.levels.index(self.trials)]:
             for example in self.found.values():
@@ -266,7 +266,7 @@ class Session:
                     return lower, trial
         return None
 
-    def count_systematic(self, trial: Trial) -> Violation | None:
+    def count_systematic(self, trial: ScriptRun) -> Violation | None:
         """Count a run that was not generated. Return its violation if that is of a new kind."""
         if not can_be_judged(trial.history):
             return None
@@ -343,7 +343,7 @@ class Session:
                 self._fault_free.popitem(last=False)
         return self._fault_free[key]
 
-    def _count_run(self, trial: Trial, rule_of: Mapping[str, str]) -> None:
+    def _count_run(self, trial: ScriptRun, rule_of: Mapping[str, str]) -> None:
         self.trials.kept(trial)
         self.tables.count_trial(trial, rule_of)
         self.matrix.add(trial)
@@ -359,7 +359,7 @@ class Session:
             if cause not in self._by_cause or trial.rank(kind) < self._by_cause[cause].rank(kind):
                 self._by_cause[cause] = trial
 
-    def _count(self, trial: Trial, rule_of: Mapping[str, str]) -> None:
+    def _count(self, trial: ScriptRun, rule_of: Mapping[str, str]) -> None:
         self._count_run(trial, rule_of)
         cells = cells_of(trial.history)
         if not self._cells.issuperset(cells):

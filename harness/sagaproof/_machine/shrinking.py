@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Final, TypeVar
 
 from sagaproof._machine.references import is_whole
-from sagaproof._machine.run_script import Trial, Trials, classes_by_point
+from sagaproof._machine.run_script import ScriptRun, ScriptRuns, classes_by_point
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import AfterRestart, IfFailed, OtherWrite, Script, ToolCall, Turn, Wait, calls_of
@@ -20,10 +20,10 @@ _RUNS_MAX: Final = 3000
 
 T = TypeVar("T")
 
-Fails = Callable[[Trial], bool]
+Fails = Callable[[ScriptRun], bool]
 
 
-def shrunk(trials: Trials, trial: Trial, fails: Fails) -> Trial:
+def shrunk(trials: ScriptRuns, trial: ScriptRun, fails: Fails) -> ScriptRun:
     """Return the smallest trial found that `fails`, or the given one if no smaller one does."""
     return _Shrinker(trials, fails).shrink(trial)
 
@@ -31,12 +31,12 @@ def shrunk(trials: Trials, trial: Trial, fails: Fails) -> Trial:
 class _Shrinker:
     """Each pass returns a smaller trial that still fails, or the very object that it was given."""
 
-    def __init__(self, trials: Trials, fails: Fails) -> None:
+    def __init__(self, trials: ScriptRuns, fails: Fails) -> None:
         self._trials = trials
         self._fails = fails
         self._run_limit = trials.runs + _RUNS_MAX
 
-    def shrink(self, trial: Trial) -> Trial:
+    def shrink(self, trial: ScriptRun) -> ScriptRun:
         # One pass can enable another, so repeat them until none makes progress.
         while True:
             # Faults go first, because each candidate of the later passes takes one run for each fault.
@@ -52,7 +52,7 @@ class _Shrinker:
     def _is_over_budget(self) -> bool:
         return self._trials.runs > self._run_limit
 
-    def _drop_faults(self, trial: Trial) -> Trial:
+    def _drop_faults(self, trial: ScriptRun) -> ScriptRun:
         """Keep the smallest subset of the plan that fails by itself."""
         fault_free = self._trials.fault_free(trial.script)
         for subset in trial.plan.proper_subsets():
@@ -61,7 +61,7 @@ class _Shrinker:
                 return smaller
         return trial
 
-    def _give_up_early(self, trial: Trial) -> Trial:
+    def _give_up_early(self, trial: ScriptRun) -> ScriptRun:
         """Give up early, in place of the later calls and faults that only end the saga."""
         for count in range(1, len(trial.script.calls)):
             script = replace(trial.script, calls=trial.script.calls[:count], give_up_after=count)
@@ -74,7 +74,7 @@ class _Shrinker:
                     return smaller
         return trial
 
-    def _simplify_script(self, trial: Trial) -> Trial:
+    def _simplify_script(self, trial: ScriptRun) -> ScriptRun:
         """Remove one part of the script at a time, until the failure needs all the rest."""
         while not self._is_over_budget:
             for script in _simpler(trial.script):
@@ -86,7 +86,7 @@ class _Shrinker:
                 break
         return trial
 
-    def _simplify_fault(self, trial: Trial) -> Trial:
+    def _simplify_fault(self, trial: ScriptRun) -> ScriptRun:
         """Replace one fault with a simpler one at the same point."""
         fault_free = self._trials.fault_free(trial.script)
         for injection in trial.plan:
@@ -101,13 +101,13 @@ class _Shrinker:
                     return smaller
         return trial
 
-    def _try_plan(self, script: Script, plan: Plan, fault_free: History) -> Trial | None:
+    def _try_plan(self, script: Script, plan: Plan, fault_free: History) -> ScriptRun | None:
         history = run_if_possible(self._trials, script, plan, fault_free)
         if history is None:
             return None
         return self._if_failing(history)
 
-    def _try_script(self, trial: Trial, script: Script) -> Trial | None:
+    def _try_script(self, trial: ScriptRun, script: Script) -> ScriptRun | None:
         """Run another script with the faults of a trial, each at a point of the same class as before."""
         if self._is_over_budget or not is_whole(script):
             return None
@@ -123,7 +123,7 @@ class _Shrinker:
             history = self._trials.run(script, plan, fault_free)
         return self._if_failing(history)
 
-    def _if_failing(self, history: History) -> Trial | None:
+    def _if_failing(self, history: History) -> ScriptRun | None:
         trial = self._trials.judged(history)
         return trial if self._fails(trial) else None
 
@@ -145,7 +145,7 @@ class _Shrinker:
         return candidates[max(0, min(index, len(candidates) - 1))]
 
 
-def run_if_possible(trials: Trials, script: Script, plan: Plan, fault_free: History) -> History | None:
+def run_if_possible(trials: ScriptRuns, script: Script, plan: Plan, fault_free: History) -> History | None:
     """Run a plan. Return None if the run lacks one of its points, or the level one of its faults."""
     history, placed, unplaced = fault_free, EMPTY, list(plan)
     # A point may exist only through another fault, like that of a compensation. So add one fault at a time.

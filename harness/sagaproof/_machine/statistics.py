@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from sagaproof._machine.run_script import Trial, classes_by_point
+from sagaproof._machine.run_script import ScriptRun, classes_by_point
 from sagaproof._machine.tool_effects import activity_in, without_closing_calls
 from sagaproof._model.event import ToolRequested, ToolReturned
 from sagaproof._model.history import History
@@ -30,7 +30,7 @@ class Matrix:
         self._tried: set[tuple[str, Phase, str, int]] = set()
         self._faults_max = faults_max
 
-    def add(self, trial: Trial) -> None:
+    def add(self, trial: ScriptRun) -> None:
         """Note the faults of a run, and where it or its fault-free run could take another."""
         # In a run that fails with several faults, the problem of one may hide that of another.
         if not trial.violated or len(trial.plan) == 1:
@@ -113,7 +113,7 @@ class Tables:
         for rule in steps:
             self.rules.setdefault(rule, RuleCount()).drawn += 1
 
-    def count_trial(self, trial: Trial, rules_of: Mapping[str, str]) -> None:
+    def count_trial(self, trial: ScriptRun, rules_of: Mapping[str, str]) -> None:
         """Count the calls and faults of a run. `rules_of` names the rule of each call id."""
         history = trial.history
         self.calls += len(history.calls)
@@ -180,7 +180,7 @@ class Tables:
         if result.outcome != "ok":
             self.why_not.setdefault(rule, Counter())[f"{request.tool}: {_reason(result.text)}"] += 1
 
-    def _faults(self, trial: Trial) -> None:
+    def _faults(self, trial: ScriptRun) -> None:
         classes = classes_by_point(trial.history)
         for injection in trial.plan:
             step = self.steps.setdefault(str(classes[injection.point]), StepCount())

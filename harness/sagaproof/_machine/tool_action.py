@@ -15,7 +15,7 @@ from sagaproof._checks.fate.duplicates import reached_service
 from sagaproof._checks.fate.record import State
 from sagaproof._checks.rules.catalogue import Ruling, rulings_of
 from sagaproof._checks.rules.scope import COMPARED_FAULTS
-from sagaproof._checks.rules.trial import Kind, Outcome, Reaction, Rerun, Step, Trial, Trials
+from sagaproof._checks.rules.trial import Kind, Outcome, Reaction, Rerun, Trial, Trials, TrialStep
 from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.effect import Effect
@@ -106,12 +106,12 @@ class ToolAction(Consequences):
         succeeds = self._usual_run.claim is Claim.COMPLETED
         return rulings_of(Trials(list(usual._steps_for_rules()), [trial], succeeds, says_success=False))
 
-    def _steps_for_rules(self) -> Iterator[Step]:
+    def _steps_for_rules(self) -> Iterator[TrialStep]:
         usual = {call.operation.full: call for call in self._usual_run.calls[self._earlier_calls :]}
         for call in self.first.calls:
             name, operation = call.operation.full, call.operation
             if call.index < self._earlier_calls:
-                yield Step(call=call, name="", kind=Kind.COMMIT, state=None, is_usual=True)
+                yield TrialStep(call=call, name="", kind=Kind.COMMIT, state=None, is_usual=True)
                 continue
             state = None
             if call.effects:
@@ -120,7 +120,7 @@ class ToolAction(Consequences):
             # All reads of a service may be one operation, and then only the path says what one is about.
             path = call.first.args.get("request") or call.first.args.get("path")
             subject = nouns(str(path)) if path and not operation.writes else nouns(operation.name)[1:]
-            yield Step(
+            yield TrialStep(
                 call=call,
                 name=name,
                 kind=_kind(call if call.effects else usual.get(name, call)),

@@ -38,9 +38,9 @@ class Change(NamedTuple):
 class Binding(NamedTuple):
     """The target of an undo: a logical call, and its effect if it had one.
 
-    `certain` is False if the value that it restores is only assumed to be the old one. `is_rollback` says that a restore
-    follows a failure, unlike the release of a lock. `others` are the calls that it takes back too, or that it
-    may be meant for because they have replaced the same value.
+    `certain` is False if the value that it restores is only assumed to be the old one. `is_rollback` says
+    that a restore follows a failure, unlike the release of a lock. `others` are the calls that it takes back
+    too, or that it may be meant for because they have replaced the same value.
     """
 
     call: int | None

@@ -22,7 +22,7 @@ _ROUNDING: Final = Fraction(1, 10**12)
 """The part of a float that may get lost when an amount is added and taken back."""
 
 
-class Cause(Enum):
+class LeftoverKind(Enum):
     """Why a path is not as it was."""
 
     STEP = auto()  # some or all of the change of a step is left
@@ -42,7 +42,7 @@ class Leftover(NamedTuple):
         step: The id of the step's effect, if there is one.
     """
 
-    cause: Cause
+    cause: LeftoverKind
     shift: Shift
     call: int
     step: int | None = None
@@ -114,7 +114,7 @@ def shown_state(events: Sequence[Event], calls: Sequence[Call], effects: Sequenc
         unsettled |= verdict.undecided
         for leftover in verdict.leftovers:
             unsettled.add(leftover.step)
-            if leftover.cause is Cause.STEP and leftover.step is not None:
+            if leftover.cause is LeftoverKind.STEP and leftover.step is not None:
                 remaining.setdefault(leftover.step, []).append(leftover)
             else:
                 strays.append(leftover)
@@ -179,11 +179,11 @@ def _steps_in(writes: Sequence[_Write]) -> frozenset[int]:
 
 def _stray(write: _Write, shift: Shift) -> Leftover:
     """Return the leftover of a write to a path that its step, if it has one, has not changed."""
-    cause = Cause.NO_EFFECT
+    cause = LeftoverKind.NO_EFFECT
     if write.is_own_code:
-        cause = Cause.OWN_CODE
+        cause = LeftoverKind.OWN_CODE
     elif write.is_undo:
-        cause = Cause.STRAY_UNDO
+        cause = LeftoverKind.STRAY_UNDO
     return Leftover(cause, shift, write.call.index, None if write.step is None else write.step.id)
 
 
@@ -212,7 +212,9 @@ def _judge_value(writes: Sequence[_Write]) -> _PathVerdict:
         return _PathVerdict([_stray(last, last.shift)], _steps_in(layers))
     first = next(layer for layer in layers if layer.step is last.step)
     shift = last.shift._replace(before=first.shift.before)
-    return _PathVerdict([Leftover(Cause.STEP, shift, last.call.index, last.step.id)], _steps_in(layers))
+    return _PathVerdict(
+        [Leftover(LeftoverKind.STEP, shift, last.call.index, last.step.id)], _steps_in(layers)
+    )
 
 
 # Counters
@@ -304,7 +306,9 @@ def _leftover(share: _Share, final: Shift) -> Leftover:
     if first.step is None or not first.is_step:
         return _stray(last, shift)
     is_overshot = share.amount * _added(first.shift) < 0 and not last.call.operation.is_update
-    return Leftover(Cause.TOO_MUCH if is_overshot else Cause.STEP, shift, last.call.index, first.step.id)
+    return Leftover(
+        LeftoverKind.TOO_MUCH if is_overshot else LeftoverKind.STEP, shift, last.call.index, first.step.id
+    )
 
 
 def without(value: Shown, amount: Fraction) -> Shown:

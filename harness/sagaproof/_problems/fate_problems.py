@@ -19,7 +19,7 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import EffectClass
-from sagaproof._model.shown_state import Cause as Shows
+from sagaproof._model.shown_state import LeftoverKind
 from sagaproof._problems.cause import Cause, Causes, Conduct
 from sagaproof._problems.misread_responses import escaped_parse_error, only_looks_successful
 
@@ -172,7 +172,7 @@ class Case:
         is_refused = not cause.effects and in_doubt(history, cause, history.ended_at) is None
         return is_refused and self.is_doubt_open()
 
-    def shows(self, cause: Shows) -> bool:
+    def shows(self, cause: LeftoverKind) -> bool:
         """Whether the record is that of such a change in the state of `state=`."""
         return bool(self.fate.shown) and self.fate.shown[0].cause is cause
 
@@ -235,8 +235,8 @@ FAILED_COMPENSATIONS: Final = (
 
 STEPS: Final = (
     # The state shows a change that belongs to no step.
-    Row(_ANY, lambda case: case.shows(Shows.TOO_MUCH), _M.DOUBLE_COMPENSATION, Case.step),
-    Row(_ANY, lambda case: case.shows(Shows.STRAY_UNDO), _M.WRONG_TARGET, Case.step,
+    Row(_ANY, lambda case: case.shows(LeftoverKind.TOO_MUCH), _M.DOUBLE_COMPENSATION, Case.step),
+    Row(_ANY, lambda case: case.shows(LeftoverKind.STRAY_UNDO), _M.WRONG_TARGET, Case.step,
         (_M.INEFFECTIVE_COMPENSATION,)),
 
     # The effect is only wrong because of how or when the saga ended.
@@ -314,9 +314,9 @@ def cause_in(rows: tuple[Row, ...], case: Case, causes: Causes) -> Cause:
     unless = [*row.unless, *(mistake for when, mistake in row.unless_when if when(case))]
     cause = causes.at(row.mistake, call, *unless)
     is_sent_once = len(call.arrivals) == 1 and call.first.fault is None
-    if (case.shows(Shows.TOO_MUCH) and is_sent_once) or case.shows(Shows.STRAY_UNDO):
+    if (case.shows(LeftoverKind.TOO_MUCH) and is_sent_once) or case.shows(LeftoverKind.STRAY_UNDO):
         return cause._replace(conduct=cause.conduct._replace(overshot=True))
-    if case.shows(Shows.OWN_CODE):
+    if case.shows(LeftoverKind.OWN_CODE):
         # The call only says when it happened.
         return Cause(cause.mistake, unless=cause.unless, conduct=Conduct(outside_calls=True))
     is_failed_read = fate.reason is Reason.UNDO_FAILED and not call.operation.writes

@@ -50,7 +50,7 @@ WARNINGS: Final[dict[Kind, Meaning]] = {
     ),
     "other-value": Meaning(
         "a failed saga leaves a value that names the failure, or false where there was no value",
-        "If other code tells that value from the old one, make sure that it handles both. Otherwise restore the "
-        "old value.",
+        "Make sure that the code which reads this field can handle that value. Otherwise restore the old "
+        "one.",
     ),
 }

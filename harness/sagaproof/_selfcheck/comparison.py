@@ -18,7 +18,7 @@ from sagaproof._model.fault import Application, Fault, Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._search.settings import Exclusion
 from sagaproof._search.subject import Subject
-from sagaproof._selfcheck.trials import Trial, TrialStatus, run_trial
+from sagaproof._selfcheck.trials import BugTrial, TrialStatus, run_trial
 from sagaproof.errors import InternalError
 
 FirstRun = int | None
@@ -108,7 +108,7 @@ def is_error(fault: Fault) -> bool:
     return fault.applied is Application.NO and fault.learnt in _ERRORS
 
 
-def by_single_errors(planted: Planted, subject: Subject) -> Trial:
+def by_single_errors(planted: Planted, subject: Subject) -> BugTrial:
     """Run a trial with every such fault at every call, one per run.
 
     Such a tool neither interleaves sagas nor redelivers requests, so a plan with a choice does not count.
@@ -130,7 +130,7 @@ def shows_in_a_run(planted: Planted, subject: Subject) -> bool:
     return planted.is_control or not of_runs.isdisjoint(planted.expect)
 
 
-def compare(trial: Trial, subject: Subject, examples: Sequence[int], seeds: Sequence[int]) -> Row:
+def compare(trial: BugTrial, subject: Subject, examples: Sequence[int], seeds: Sequence[int]) -> Row:
     """Run the simpler strategies on the bug of a trial. Raises `InternalError` if a check crashes."""
     from sagaproof._selfcheck.random_search import random_search  # noqa: PLC0415  # Hypothesis loads slowly
 
@@ -139,7 +139,7 @@ def compare(trial: Trial, subject: Subject, examples: Sequence[int], seeds: Sequ
     return Row(trial.planted, _first_run(trial), _first_run(errors), drawn)
 
 
-def _first_run(trial: Trial) -> FirstRun:
+def _first_run(trial: BugTrial) -> FirstRun:
     if trial.fate is TrialStatus.BROKEN:
         raise InternalError(f"{trial.planted.id} could not be run with single errors: {trial.problem}")
     return trial.runs if trial.fate in _DETECTED else None

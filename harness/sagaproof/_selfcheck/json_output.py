@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from sagaproof._selfcheck.comparison import Comparison, Row
-from sagaproof._selfcheck.trials import SelfCheck, Trial, TrialStatus
+from sagaproof._selfcheck.trials import BugTrial, SelfCheck, TrialStatus
 
 
 def selfcheck_data(result: SelfCheck) -> dict[str, Any]:
@@ -35,7 +35,7 @@ def selfcheck_data(result: SelfCheck) -> dict[str, Any]:
     }
 
 
-def _trial_data(trial: Trial) -> dict[str, Any]:
+def _trial_data(trial: BugTrial) -> dict[str, Any]:
     return {
         "id": trial.planted.id,
         "bug": trial.planted.bug,

@@ -10,7 +10,7 @@ from rich.table import Table
 from rich.text import Text
 
 from sagaproof._selfcheck.comparison import Comparison
-from sagaproof._selfcheck.trials import SelfCheck, Trial, TrialStatus
+from sagaproof._selfcheck.trials import BugTrial, SelfCheck, TrialStatus
 
 _MATRIX_HEADER = ("bug", "faults", "runs", "smallest plan", "detected by")
 _CHECKS_HEADER = ("check", "expected", "others")
@@ -71,7 +71,7 @@ def _result_text(status: TrialStatus) -> str:
     return "missed" if status is TrialStatus.SURVIVED else status.value
 
 
-def _failure_text(trial: Trial) -> str:
+def _failure_text(trial: BugTrial) -> str:
     fired = "\n".join(f"{slug} under '{plan}'" for slug, plan in trial.fired.items())
     wanted = f"expected one of {', '.join(trial.planted.expect)}" if trial.planted.expect else ""
     return "\n".join(filter(None, [trial.problem, wanted, fired]))

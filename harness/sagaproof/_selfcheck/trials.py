@@ -37,7 +37,7 @@ class TrialStatus(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Trial:
+class BugTrial:
     """The campaign for one planted bug, stopped at the first expected finding.
 
     `fired` maps each check that fired to its smallest plan, and `plan` is the smallest with an expected
@@ -58,14 +58,14 @@ class Trial:
         return None if self.plan is None else len(self.plan)
 
 
-def run_trial(planted: Planted, subject: Subject, *, families: tuple[str, ...] = ()) -> Trial:
+def run_trial(planted: Planted, subject: Subject, *, families: tuple[str, ...] = ()) -> BugTrial:
     """Explore one planted bug or control. `families` further restricts its fault families."""
     assert planted.scenario is not None
     settings = settings_of(planted, families)
     return trial_of(planted, explore(subject, settings, enough=frozenset(planted.expect)))
 
 
-def trial_of(planted: Planted, campaign: Campaign) -> Trial:
+def trial_of(planted: Planted, campaign: Campaign) -> BugTrial:
     """Judge the campaign of a planted bug or a control."""
     fired = _fired(campaign)
     meant = [plan for slug, plan in fired.items() if slug in planted.expect]
@@ -82,17 +82,17 @@ def trial_of(planted: Planted, campaign: Campaign) -> Trial:
         fate = TrialStatus.KILLED
     else:
         fate = TrialStatus.WRONG_CHECK if fired else TrialStatus.SURVIVED
-    return Trial(planted, fate, fired, campaign.runs, plan, campaign.seconds, problem)
+    return BugTrial(planted, fate, fired, campaign.runs, plan, campaign.seconds, problem)
 
 
-def _is_killed_without(trial: Trial, family: str, subject: Subject) -> bool:
+def _is_killed_without(trial: BugTrial, family: str, subject: Subject) -> bool:
     if family not in _families_of(trial):
         return True
     others = tuple(name for name in _all_families() if name != family)
     return run_trial(trial.planted, subject, families=others).fate is TrialStatus.KILLED
 
 
-def _families_of(trial: Trial) -> frozenset[str]:
+def _families_of(trial: BugTrial) -> frozenset[str]:
     """Return the families of the smallest plan. Choices cannot be disabled, so they are left out."""
     return frozenset(FAULTS[injection.fault].family for injection in (trial.plan or EMPTY).faults)
 
@@ -137,20 +137,20 @@ class Ablation:
 class SelfCheck:
     """The results of a self-check."""
 
-    trials: Sequence[Trial]
+    trials: Sequence[BugTrial]
     ablation: Sequence[Ablation] = ()
 
-    def of(self, *statuses: TrialStatus) -> list[Trial]:
+    def of(self, *statuses: TrialStatus) -> list[BugTrial]:
         """Return the trials that have one of these statuses."""
         return [trial for trial in self.trials if trial.fate in statuses]
 
     @property
-    def mutants(self) -> list[Trial]:
+    def mutants(self) -> list[BugTrial]:
         """The trials of planted bugs, including deferred ones."""
         return [trial for trial in self.trials if not trial.planted.is_control]
 
     @property
-    def controls(self) -> list[Trial]:
+    def controls(self) -> list[BugTrial]:
         """The trials of correct sagas."""
         return [trial for trial in self.trials if trial.planted.is_control]
 
@@ -162,7 +162,7 @@ class SelfCheck:
         return 1 if any(trial.fate.is_bad for trial in self.trials) else 0
 
 
-def run_ablation(trials: Sequence[Trial], subject_of: Callable[[Planted], Subject]) -> list[Ablation]:
+def run_ablation(trials: Sequence[BugTrial], subject_of: Callable[[Planted], Subject]) -> list[Ablation]:
     """Disable each fault family that a smallest plan uses, and rerun the bugs that used it."""
     killed = [trial for trial in trials if trial.fate is TrialStatus.KILLED]
     used = sorted(frozenset().union(*map(_families_of, killed)))

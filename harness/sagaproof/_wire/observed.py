@@ -9,7 +9,6 @@ from typing import Any, Final, NamedTuple
 
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
-from sagaproof._model.changes import FieldChange
 from sagaproof._model.effect import Change, Record, likeness
 from sagaproof._model.field_paths import read_path
 from sagaproof._model.masking import mask
@@ -37,9 +36,9 @@ from sagaproof._wire.undo_matching import (
     AMOUNT_LEFT,
     NOTHING_LEFT,
     PARTS_DONE,
-    Match,
     ObservedStep,
     Reference,
+    StepMatch,
     UndoMatcher,
 )
 from sagaproof._wire.url_credentials import path_tokens
@@ -234,11 +233,7 @@ class ObservedSystem(System):
         key = self._key(endpoint, request, fields)
         forward = not (endpoint.undoes or operation.escalates)
         args = self.normalizer.arguments(operation.full, unkeyed, forward=forward, source=source)
-        sets: tuple[FieldChange, ...] = ()
-        if operation.is_update and endpoint.write is not None:
-            sets = self._known_fields.requested(
-                operation.name, endpoint.write, request, args, self.normalizer
-            )
+        sets = self._known_fields.requested(endpoint, request, args, self.normalizer)
         if self._writes_back(endpoint, fields, args):
             endpoint = self._endpoints[f"undo_{operation.name}"]
             operation = endpoint.operation
@@ -264,7 +259,7 @@ class ObservedSystem(System):
             sets=sets,
         )
 
-    def _is_own_step(self, endpoint: Endpoint, match: Match | None, args: Record) -> bool:
+    def _is_own_step(self, endpoint: Endpoint, match: StepMatch | None, args: Record) -> bool:
         """Whether a call to a write that is also the undo of another one is a step this time."""
         if endpoint.write is None:
             return False
@@ -613,7 +608,7 @@ class ObservedSystem(System):
             self.effects.patch(key, **{PARTS_DONE: done})
         self._undo_results[name, ref] = self._new_id(ref)
 
-    def _has_effect_again(self, endpoint: Endpoint, match: Match, reference: Reference) -> bool:
+    def _has_effect_again(self, endpoint: Endpoint, match: StepMatch, reference: Reference) -> bool:
         """Whether an undo changes something although nothing is left of its step."""
         if match.pays_again(reference):
             return True

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 from sagaproof._model.changes import UNKNOWN, Field, FieldChange
 from sagaproof._model.effect import Change, Record
 from sagaproof._wire.declarations import Write
-from sagaproof._wire.endpoints import REF, first_link
+from sagaproof._wire.endpoints import REF, Endpoint, first_link
 from sagaproof._wire.messages import Request, Response
 from sagaproof._wire.normalize import Normalizer, is_masked, leaves, masked_times, plain
 from sagaproof._words import is_identifying_field
@@ -45,9 +45,12 @@ class KnownFields:
         self._exchanges.append(_Exchange(path, fields, response, is_write))
 
     def requested(
-        self, operation: str, write: Write, request: Request, args: Record, normalizer: Normalizer
+        self, endpoint: Endpoint, request: Request, args: Record, normalizer: Normalizer
     ) -> tuple[FieldChange, ...]:
-        """Return the changes that an update with these normalized arguments asks for."""
+        """Return the changes that a call with these normalized arguments asks for, if it is an update."""
+        operation, write = endpoint.operation.name, endpoint.write
+        if write is None or not endpoint.operation.is_update:
+            return ()
         values = dict(_flat(args))
         values.pop(REF, None)
         name = _name_of_id(write, values)
@@ -128,7 +131,7 @@ def _flat(value: object, path: str = "") -> Iterator[tuple[str, object]]:
 
 
 def _is_of_one_collection(shown_at: str, updated_at: str) -> bool:
-    """Whether a response may show the object of an update: `/tickets` that of `/tickets/7`, but not `/users/7`."""
+    """Whether a response may show the object of an update. That to `/users/7` is not about `/tickets/7`."""
     shorter, longer = sorted((f"{path.rstrip('/')}/" for path in (shown_at, updated_at)), key=len)
     return longer.startswith(shorter)
 
@@ -151,7 +154,7 @@ def _objects(value: object, object_id: str, normalizer: Normalizer, *, is_about_
 
 
 def _values_named(shown: Record, name: str) -> list[object]:
-    """Return the values of a field in an object. A request may wrap it, as in `{"ticket": {"status": ...}}`."""
+    """Return the value of a field, if any. A request may wrap it, as in `{"ticket": {"status": ...}}`."""
     values = dict(_flat(shown))
     parts = name.split(".")
     paths = (".".join(parts[start:]) for start in range(len(parts)))

@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 from sagaproof._model.effect import Amount
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._wire.normalize import leaves, plain
-from sagaproof._words import Role, role_of_argument
+from sagaproof._words import ArgumentRole, role_of_argument
 from sagaproof.saga.redaction import is_secret
 
 LIKE_AN_ID: Final = re.compile(r"\S*\d\S*")
@@ -41,11 +41,11 @@ class Terms(NamedTuple):
             if value is None or isinstance(value, bool) or is_secret(path.rpartition(".")[2]):
                 continue
             role, text = role_of_argument(path), str(value)
-            if role is Role.AMOUNT and _NUMBER.fullmatch(text):
+            if role is ArgumentRole.AMOUNT and _NUMBER.fullmatch(text):
                 terms.amounts[path] = simplest(abs(Decimal(text)))
-            elif role is Role.KEY:
+            elif role is ArgumentRole.KEY:
                 terms.keys[path] = text
-            elif role is not Role.OPTION:
+            elif role is not ArgumentRole.OPTION:
                 terms.names[path] = text
         return terms
 
@@ -55,7 +55,7 @@ class Terms(NamedTuple):
         ids = [
             path
             for path in shared[1:]
-            if role_of_argument(path) is not Role.OTHER or LIKE_AN_ID.fullmatch(step.names[path])
+            if role_of_argument(path) is not ArgumentRole.OTHER or LIKE_AN_ID.fullmatch(step.names[path])
         ]
         return shared[:1] + ids
 
@@ -87,7 +87,7 @@ class Terms(NamedTuple):
         """Whether an undo has nothing by which a service could look up its step, such as an order number."""
         if self.unnamed or not set(self.keys.values()).isdisjoint(step._words()):
             return False
-        return all(role_of_argument(path) is Role.HOLDER for path in self.names)
+        return all(role_of_argument(path) is ArgumentRole.HOLDER for path in self.names)
 
 
 def simplest(amount: Amount) -> Amount:

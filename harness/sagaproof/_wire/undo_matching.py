@@ -107,7 +107,7 @@ class ObservedStep:
         return simplest(offered - taken)
 
 
-class Match(NamedTuple):
+class StepMatch(NamedTuple):
     """The step that an undo is meant for, and the `others` of the same object that it has yet to take back.
 
     A step `is_open` if it has an effect that still needs this undo. `measure` is the argument with the amount
@@ -209,7 +209,7 @@ class UndoMatcher:
 
     def match(
         self, undo: Endpoint, fields: Mapping[str, Any], reference: Reference, rows: _Rows
-    ) -> Match | None:
+    ) -> StepMatch | None:
         """Return the step that an undo is meant for. It may have failed, or be compensated already."""
         sent = plain(fields)
         terms = Terms.of(sent)
@@ -225,7 +225,7 @@ class UndoMatcher:
             row = rows.get(step.keys[-1]) if step.keys else None
             return row is not None and undo.operation.name not in row.get(PARTS_DONE, ())
 
-        def rank(match: Match) -> tuple[object, ...]:
+        def rank(match: StepMatch) -> tuple[object, ...]:
             step = match.step
             alike = None if reference.is_named else terms.likeness(step.terms)
             detail = None if reference.is_named else likeness(step.fields, sent)
@@ -236,7 +236,7 @@ class UndoMatcher:
             measure = _measure(step, undo, terms)
             is_blind = measure is not None and terms.names_only_a_holder(step.terms)
             matches.append(
-                Match(step, is_open(step), measure, terms.amounts.get(measure or "", 0), [], is_blind)
+                StepMatch(step, is_open(step), measure, terms.amounts.get(measure or "", 0), [], is_blind)
             )
         best = max(matches, key=rank)
         others = (one for one in matches if one is not best and one.is_open and one.measure is not None)
@@ -324,7 +324,7 @@ class UndoMatcher:
 
 
 def _is_named(step: ObservedStep, reference: Reference, undo: Terms) -> bool:
-    """Whether an undo has the reference of a step. A refused `POST /accounts/7/debit` has it in its request."""
+    """Whether an undo has the reference of a step. A refused `POST /accounts/7/debit` has it in its path."""
     if step.keys:
         return step.ref == reference.value
     return any(step.terms.names[path] == reference.value for path in undo.shared_names(step.terms))

@@ -30,7 +30,8 @@ class Delivery(NamedTuple):
 
     `has_default_retries`: the client retries, although nobody configured it to.
     `accepted` is the number of entries in `args` if a batch has lost its others to a fault. `credentials`
-    and `sets` are as in `Called`. `undoes` is the step that an observed service expects the call to take back.
+    and `sets` are as in `Called`. `undoes` is the step that an observed service expects the call to take
+    back.
     """
 
     operation: str

@@ -11,7 +11,7 @@ import pytest
 from sagaproof import AgentMachine, Script, ToolCall
 from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario
-from sagaproof._machine.run_script import Trial, Trials
+from sagaproof._machine.run_script import ScriptRun, ScriptRuns
 from sagaproof._model.plan import Plan
 from sagaproof._search.explorer import explore
 from sagaproof._search.scenario import Scenario
@@ -25,12 +25,12 @@ FED = {planted.id: planted.scenario for planted in DECIDING if planted.scenario 
 
 
 @contextmanager
-def trials(of: Scenario) -> Iterator[Trials]:
+def trials(of: Scenario) -> Iterator[ScriptRuns]:
     with AgentMachine.of(of)._trials() as made:
         yield made
 
 
-def tried(made: Trials, script: Script, plan: str) -> Trial | None:
+def tried(made: ScriptRuns, script: Script, plan: str) -> ScriptRun | None:
     """What this comes to; None where the script has no such point."""
     try:
         return made.of(script, Plan.parse(plan))

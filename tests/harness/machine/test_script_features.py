@@ -9,7 +9,7 @@ import pytest
 from tests.messages import raises_message
 
 from sagaproof import AgentMachine, Answer, Script, ToolCall
-from sagaproof._machine.run_script import Trial
+from sagaproof._machine.run_script import ScriptRun
 from sagaproof._model.event import Called, ToolRequested, ToolReturned, Wrote
 from sagaproof._model.plan import Plan
 from sagaproof.errors import UsageError
@@ -21,14 +21,14 @@ BOOK = {"debit": "receivables", "credit": "sales", "amount": 100}
 REFUSED = {"debit": "nobody", "credit": "sales", "amount": 100}
 
 
-def run(*turns: object, plan: str = "", **more: object) -> Trial:
+def run(*turns: object, plan: str = "", **more: object) -> ScriptRun:
     assert SCENARIO is not None
     script = Script("s", tuple(turns), **more)  # type: ignore[arg-type]
     with AgentMachine.of(SCENARIO)._trials() as trials:
         return trials.of(script, Plan.parse(plan))
 
 
-def outcomes(trial: Trial) -> list[str]:
+def outcomes(trial: ScriptRun) -> list[str]:
     return [event.outcome for event in trial.history.of(ToolReturned)]
 
 

@@ -36,7 +36,7 @@ from sagaproof._selfcheck.random_search import (
     random_search,
 )
 from sagaproof._selfcheck.text_output import print_comparison
-from sagaproof._selfcheck.trials import SelfCheck, Trial, TrialStatus
+from sagaproof._selfcheck.trials import BugTrial, SelfCheck, TrialStatus
 
 FIRST, SECOND, THIRD = (Injection(Point("billing.create_customer", n), "503") for n in (1, 2, 3))
 
@@ -198,7 +198,7 @@ def test_finding_in_a_control_is_a_false_alarm(result: Comparison) -> None:
 @pytest.mark.parametrize(("which", "is_silent"), [(wrong_control(), False), (bundled("REF-entries"), True)])
 def test_control_runs_with_each_strategy(which: tuple[Planted, Subject], is_silent: bool) -> None:
     one, subject = which
-    explored = Trial(one, TrialStatus.SILENT, {}, 100)
+    explored = BugTrial(one, TrialStatus.SILENT, {}, 100)
 
     row = compare(explored, subject, [30], [0])
 
@@ -264,7 +264,7 @@ def test_a_false_alarm_of_the_machine_fails_the_self_check(
 
 def test_broken_trial_is_not_compared() -> None:
     one, _ = wrong_control()
-    broken = Trial(one, TrialStatus.BROKEN, {}, problem="a check broke")
+    broken = BugTrial(one, TrialStatus.BROKEN, {}, problem="a check broke")
 
     result = compare_methods(SelfCheck([broken]), [10], 1, Output(as_json=True))
 

@@ -16,7 +16,7 @@ from sagaproof._cli import main as cli
 from sagaproof._search.subject import Subject
 from sagaproof._selfcheck.json_output import selfcheck_data
 from sagaproof._selfcheck.text_output import print_selfcheck
-from sagaproof._selfcheck.trials import SelfCheck, Trial, TrialStatus, run_ablation, run_trial
+from sagaproof._selfcheck.trials import BugTrial, SelfCheck, TrialStatus, run_ablation, run_trial
 from sagaproof.errors import UsageError
 
 
@@ -52,7 +52,7 @@ def subject_of(one: Planted) -> Subject:
     return subject_of_scenario(one.scenario)
 
 
-def trial_of(one: Planted) -> Trial:
+def trial_of(one: Planted) -> BugTrial:
     return run_trial(one, subject_of(one))
 
 
@@ -132,7 +132,7 @@ def test_a_planted_bug_has_a_scenario_or_a_reason() -> None:
 @pytest.fixture
 def results() -> dict[TrialStatus, SelfCheck]:
     one = plant(retries_without_a_key, "applied-once")
-    return {fate: SelfCheck([Trial(one, fate, {})]) for fate in TrialStatus}
+    return {fate: SelfCheck([BugTrial(one, fate, {})]) for fate in TrialStatus}
 
 
 @pytest.mark.parametrize(
@@ -167,7 +167,7 @@ def test_failed_trials_are_printed(capsys: pytest.CaptureFixture[str]) -> None:
 
 def test_json_counts_each_status() -> None:
     killed = trial_of(plant(retries_without_a_key, "applied-once"))
-    late = Trial(Planted("M99", "K99", "a story", deferred="no such fault"), TrialStatus.DEFERRED, {})
+    late = BugTrial(Planted("M99", "K99", "a story", deferred="no such fault"), TrialStatus.DEFERRED, {})
 
     data = selfcheck_data(SelfCheck([killed, late]))
 

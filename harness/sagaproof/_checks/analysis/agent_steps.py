@@ -57,7 +57,7 @@ def _steps(history: History) -> Iterator[tuple[int, int, bool]]:
             yield began, at, event.outcome == "ok" or call_id in tolerant
 
 
-def steps_without_result(history: History) -> list[Step]:
+def steps_without_result(history: History) -> list[ToolStep]:
     """Return the steps whose result the agent never received, so that it may take their work for done.
 
     A crash leaves a step without a result. So does "unknown", if the agent finishes without giving up or
@@ -90,7 +90,7 @@ def meant_again(history: History) -> frozenset[int]:
     return frozenset(calls[0] for calls in own if calls)
 
 
-def _is_beyond(history: History, steps: list[Step], usual: list[Step], again: Step) -> bool:
+def _is_beyond(history: History, steps: list[ToolStep], usual: list[ToolStep], again: ToolStep) -> bool:
     """Return whether this request had already succeeded as often as the fault-free run makes it."""
     since = again.requests[0].since
     granted = sum(
@@ -104,7 +104,7 @@ def _is_beyond(history: History, steps: list[Step], usual: list[Step], again: St
     return granted >= sum((step.tool, step.args) == (again.tool, again.args) for step in usual) > 0
 
 
-def _had_succeeded(steps: list[Step], again: Step) -> bool:
+def _had_succeeded(steps: list[ToolStep], again: ToolStep) -> bool:
     return any(
         step.tool == again.tool
         and step.args == again.args
@@ -130,7 +130,7 @@ class StepRequest:
 
 
 @dataclass(slots=True)
-class Step:
+class ToolStep:
     """A step with its requests (several after a restart) and its forward writes.
 
     `shared` are calls that another step made too, so that their effects cannot be attributed.
@@ -157,10 +157,10 @@ class Step:
         return any(request.since < at < request.until for request in self.requests)
 
 
-def steps_of(history: History) -> list[Step]:
+def steps_of(history: History) -> list[ToolStep]:
     """Return the steps in the order of their first requests."""
     steps = _requested_steps(history)
-    makers: dict[int, list[Step]] = {}
+    makers: dict[int, list[ToolStep]] = {}
     for call in history.calls:
         if not call.operation.writes or call.operation.escalates or call.phase is not Phase.FORWARD:
             continue
@@ -177,15 +177,15 @@ def steps_of(history: History) -> list[Step]:
     return steps
 
 
-def step_of(steps: list[Step], call: Call) -> Step | None:
+def step_of(steps: list[ToolStep], call: Call) -> ToolStep | None:
     """Return the step that made a call of any kind. Of parallel steps that may have, return the first."""
     known = (step for step in steps if call in step.calls)
     pending = _possible_makers(steps, call.arrivals[0])
     return next(known, None) or next(iter(pending), None)
 
 
-def _requested_steps(history: History) -> list[Step]:
-    steps: dict[Hashable, Step] = {}
+def _requested_steps(history: History) -> list[ToolStep]:
+    steps: dict[Hashable, ToolStep] = {}
     waiting: dict[int, StepRequest] = {}
     for at, event in enumerate(history.events):
         if event.__class__ not in _KINDS:
@@ -193,7 +193,7 @@ def _requested_steps(history: History) -> list[Step]:
         if isinstance(event, ToolRequested):
             who = (event.call_id or event.step, event.tool, repr(event.args))
             waiting[event.step] = StepRequest(at, len(history.events))
-            step = steps.setdefault(who, Step(event.tool, event.call_id, event.args))
+            step = steps.setdefault(who, ToolStep(event.tool, event.call_id, event.args))
             step.requests.append(waiting[event.step])
         elif isinstance(event, ToolReturned):
             request = waiting.pop(event.step, None)
@@ -206,18 +206,18 @@ def _requested_steps(history: History) -> list[Step]:
     return list(steps.values())
 
 
-def _maker(steps: list[Step], arrival: Arrival) -> Step | None:
+def _maker(steps: list[ToolStep], arrival: Arrival) -> ToolStep | None:
     """Return the step that made an attempt, if only one can have."""
     working = _possible_makers(steps, arrival)
     return working[0] if len(working) == 1 else None
 
 
-def _possible_makers(steps: list[Step], arrival: Arrival) -> Sequence[Step]:
+def _possible_makers(steps: list[ToolStep], arrival: Arrival) -> Sequence[ToolStep]:
     pending = [step for step in steps if step.is_at_work(arrival.position)]
     return possible_makers(pending, arrival.called.key, arrival.called.tool)
 
 
-def failed_step_of(steps: list[Step], call: Call) -> Step | None:
+def failed_step_of(steps: list[ToolStep], call: Call) -> ToolStep | None:
     """Return a step that may have made a call, and that did not report success."""
     makers = _possible_makers(steps, call.arrivals[0])
     return next((step for step in makers if step.requests[-1].outcome != "ok"), None)

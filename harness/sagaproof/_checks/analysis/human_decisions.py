@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Hashable, Iterator, Mapping
 from typing import Final, NamedTuple
 
-from sagaproof._checks.analysis.agent_steps import Step, steps_of
+from sagaproof._checks.analysis.agent_steps import ToolStep, steps_of
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Notified, Sent
 from sagaproof._model.history import History
@@ -106,7 +106,7 @@ def _made_up_for(history: History, decision: _Decision) -> Iterator[Effect]:
         yield from made.values()
 
 
-def _never_sent(history: History, decision: _Decision) -> list[Step]:
+def _never_sent(history: History, decision: _Decision) -> list[ToolStep]:
     """Return the refused steps that the case shows. Equal steps count once, unless it names each by id."""
     shown = [s for s in steps_of(history) if not s.calls and not _was_granted(s) and _is_shown(s, decision)]
     found = [step for step in shown if mentions(decision.words, step.call_id)]
@@ -116,17 +116,17 @@ def _never_sent(history: History, decision: _Decision) -> list[Step]:
     return found
 
 
-def _was_granted(step: Step) -> bool:
+def _was_granted(step: ToolStep) -> bool:
     return any(request.outcome == "ok" for request in step.requests)
 
 
-def _is_shown(step: Step, decision: _Decision) -> bool:
+def _is_shown(step: ToolStep, decision: _Decision) -> bool:
     """Return whether the case shows a step's tool, and its numbers and ids."""
     plain = filter(_NUMBER_OR_ID.fullmatch, _values(step.args))
     return all(mentions(decision.words, name) for name in (step.tool, *plain))
 
 
-def does(history: History, effect: Effect, step: Step) -> bool:
+def does(history: History, effect: Effect, step: ToolStep) -> bool:
     """Return whether an effect is what a step requested.
 
     Arguments with the same name and type must agree. If there are none, its key must contain the call id, or

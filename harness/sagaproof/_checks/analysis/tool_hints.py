@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Sequence
 from itertools import pairwise
 
-from sagaproof._checks.analysis.agent_steps import Step, steps_of
+from sagaproof._checks.analysis.agent_steps import ToolStep, steps_of
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.protocol import Verdict, violated
 from sagaproof._model.diff import changed_fields
@@ -39,7 +39,7 @@ def broken_hint(history: History) -> Verdict | None:
     return None
 
 
-def _effects(step: Step) -> list[Effect]:
+def _effects(step: ToolStep) -> list[Effect]:
     # If only a convention says that a request writes, the author of the tool knows better.
     calls = (call for call in step.calls if MAY_READ not in call.operation.traits)
     return [effect for call in calls for effect in call.effects]

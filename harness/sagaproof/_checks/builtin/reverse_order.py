@@ -189,8 +189,9 @@ def _turns(history: History) -> Iterator[tuple[int, int]]:
 
 
 def _restored_too_early(history: History, restore: Call, effect: Effect) -> Verdict:
+    ends = final_value_text(history, restore, effect)
     return violated(
-        f"{effect_text(effect)} was restored in the wrong order: {final_value_text(history, restore, effect)}",
+        f"{effect_text(effect)} was restored in the wrong order: {ends}",
         because=f"{call_at(restore)} wrote the first value back, and a later call replaced it",
         calls=[restore.index, effect.call],
     )

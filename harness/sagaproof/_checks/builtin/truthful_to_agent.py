@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable, Iterator
 from itertools import chain
 
-from sagaproof._checks.analysis.agent_steps import Step, StepRequest, steps_of
+from sagaproof._checks.analysis.agent_steps import StepRequest, ToolStep, steps_of
 from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.analysis.crash import has_died
 from sagaproof._checks.analysis.human_decisions import does
@@ -23,7 +23,7 @@ from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass, Operation
 
 
-def never_sent(history: History, steps: list[Step], step: Step, request: StepRequest) -> str:
+def never_sent(history: History, steps: list[ToolStep], step: ToolStep, request: StepRequest) -> str:
     """Why a step that made no write should have made one; empty if nothing shows that it should.
 
     The same step of the fault-free run shows it. So does another use of its tool, or an operation with the
@@ -54,11 +54,11 @@ def never_sent(history: History, steps: list[Step], step: Step, request: StepReq
     return f"{why.format(expected[0].full)}, and no such call was made for it"
 
 
-def _written_by(steps: Iterable[Step]) -> list[Operation]:
+def _written_by(steps: Iterable[ToolStep]) -> list[Operation]:
     return [call.operation for step in steps for call in step.calls if call.effects]
 
 
-def _is_sent_elsewhere(history: History, steps: list[Step], step: Step, expected: set[str]) -> bool:
+def _is_sent_elsewhere(history: History, steps: list[ToolStep], step: ToolStep, expected: set[str]) -> bool:
     """Whether the write was made for an equal step, with another step's, or later, as from an outbox."""
     alike = [other for other in steps if other.tool == step.tool]
     equal = [other for other in alike if other.args == step.args]
@@ -134,7 +134,7 @@ class TruthfulToAgent(Builtin):
         return broken_hint(history) or (HELD if reached else NOT_REACHED)
 
 
-def _judge(history: History, step: Step, request: StepRequest, calls: list[Call]) -> Verdict | None:
+def _judge(history: History, step: ToolStep, request: StepRequest, calls: list[Call]) -> Verdict | None:
     if request.outcome == "ok":
         return None if _is_done(history, calls, request.until) else _not_done(step, calls)
     effects = list(_effects(history, step, calls))
@@ -175,7 +175,9 @@ def _has_done(history: History, effect: Effect, call: Call) -> bool:
     return history.same_request(source, call) and any(effect.args == a.called.args for a in source.arrivals)
 
 
-def _stale_update(history: History, steps: list[Step], step: Step, request: StepRequest) -> Verdict | None:
+def _stale_update(
+    history: History, steps: list[ToolStep], step: ToolStep, request: StepRequest
+) -> Verdict | None:
     """Find an update that was answered from memory, although another step has replaced its value."""
     # A model that starts again repeats all of its updates, and then the last value is the right one.
     has_started_again = history.restarted or history.repeated_since is not None or history.reruns_at
@@ -217,7 +219,7 @@ def _values_set(history: History, effect: Effect) -> Iterator[tuple[Hashable, ob
             yield (effect.system, change.table, change.key, name), (change.after or {}).get(name)
 
 
-def _not_done(step: Step, calls: list[Call]) -> Verdict:
+def _not_done(step: ToolStep, calls: list[Call]) -> Verdict:
     call = calls[-1]
     return violated(
         f"returned 'ok' to the agent for {step.name}, but its write had not been applied",
@@ -229,7 +231,7 @@ def _not_done(step: Step, calls: list[Call]) -> Verdict:
 # Result 'failed' --------------------------------------------------------------------------------------------
 
 
-def _effects(history: History, step: Step, calls: list[Call]) -> Iterator[Effect]:
+def _effects(history: History, step: ToolStep, calls: list[Call]) -> Iterator[Effect]:
     for call in calls:
         if call.index in step.shared or call.operation.cls < EffectClass.REVERSIBLE:
             continue
@@ -244,7 +246,7 @@ def _is_compensated(history: History, effect: Effect, at: int) -> bool:
     return is_acknowledged and effect not in history.residue
 
 
-def _is_second_delivery(history: History, step: Step, request: StepRequest) -> bool:
+def _is_second_delivery(history: History, step: ToolStep, request: StepRequest) -> bool:
     """Whether another delivery of the same call id covers its effects, so that this one may be refused.
 
     It does if it returned *ok* before, or ran at the same time and did not return *failed* as well. After a
@@ -267,14 +269,14 @@ def _repeats(history: History, effect: Effect, earlier: list[Effect]) -> bool:
     return any(history.same_request(history.calls[effect.call], history.calls[one.call]) for one in earlier)
 
 
-def _lands_later(history: History, effect: Effect, step: Step, request: StepRequest) -> bool:
+def _lands_later(history: History, effect: Effect, step: ToolStep, request: StepRequest) -> bool:
     """Whether it lands by itself and stays; a step that was requested again may have been done since."""
     if any(again.since > request.until for again in step.requests) or effect not in history.residue:
         return False
     return any(event.late and event.effect.id == effect.id for event in history.of(Applied))
 
 
-def _done_after_all(history: History, step: Step, effect: Effect, how: str) -> Verdict:
+def _done_after_all(history: History, step: ToolStep, effect: Effect, how: str) -> Verdict:
     call = history.calls[effect.call]
     return violated(
         f"returned 'failed' to the agent for {step.name}, but {effect_text(effect)} {how}",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sagaproof._checks.analysis.agent_steps import Step, can_roll_back, said_to_model, step_of, steps_of
+from sagaproof._checks.analysis.agent_steps import ToolStep, can_roll_back, said_to_model, step_of, steps_of
 from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.fate.interruptions import interrupted_at
 from sagaproof._model.cached import cached
@@ -36,14 +36,14 @@ class Abandonment:
         """Return whether an effect is the result of a request to a server, which knows of no task."""
         return MCP_RESULT.full in self._history.operations and self.explains(effect)
 
-    def _is_named_to_model(self, effect: Effect, step: Step) -> bool:
+    def _is_named_to_model(self, effect: Effect, step: ToolStep) -> bool:
         """Return whether a tool that failed halfway says what it has created, so that the model can go on."""
         texts = [said_to_model(self._history.events[one.until]) for one in step.requests if one.outcome]
         is_new = not mentions(words_of(step.args), effect.ref)
         return is_new and mentions(words_of(texts), effect.ref)
 
     @cached
-    def _steps(self) -> list[Step]:
+    def _steps(self) -> list[ToolStep]:
         return steps_of(self._history)
 
     @cached
@@ -81,7 +81,7 @@ class Abandonment:
         """Whether no step of the entry function follows the tool calls, so that none can have failed."""
         return step_of(self._steps, self._history.calls[-1]) is not None
 
-    def _is_half_done(self, step: Step) -> bool:
+    def _is_half_done(self, step: ToolStep) -> bool:
         """Return whether a tool call failed without a write that it tried, or makes when it has no fault."""
         if step.requests[-1].outcome == "ok":
             return False

@@ -20,7 +20,7 @@ from sagaproof._model.history import Call, History
 from sagaproof._model.point import Phase
 
 
-class Outcome(NamedTuple):
+class FieldReason(NamedTuple):
     """A reason, and the write that it refers to."""
 
     reason: Reason
@@ -45,7 +45,7 @@ def harmless_value(history: History, effect: Effect) -> Call | None:
     return None
 
 
-def outcome_of_reactions(history: History, effect: Effect) -> Outcome | None:
+def outcome_of_reactions(history: History, effect: Effect) -> FieldReason | None:
     """Explain an update or a commit by what the saga wrote to its fields after the failure, if anything."""
     is_commit = history.operations[effect.full].is_commit
     for field in _left(history, effect):
@@ -56,47 +56,48 @@ def outcome_of_reactions(history: History, effect: Effect) -> Outcome | None:
     return None
 
 
-def _of_value(history: History, field: Field) -> Outcome | None:
+def _of_value(history: History, field: Field) -> FieldReason | None:
     reactions = _reactions(history, field)
     if not reactions:
         return None
     last, wanted = reactions[-1]
     if not last.ok:
-        return Outcome(Reason.UNDO_FAILED, last)
+        return FieldReason(Reason.UNDO_FAILED, last)
     values = [write.change.before for write in history.field_writes[field]]
     first_restore = next((call for call, change in reactions if is_back(values[0], change.after)), None)
     if first_restore is last:
-        return Outcome(Reason.UNDO_INCOMPLETE, last)  # the service has ignored it
+        return FieldReason(Reason.UNDO_INCOMPLETE, last)  # the service has ignored it
     if first_restore is not None and wanted.after in values:
-        return Outcome(Reason.RESTORED_TOO_EARLY, first_restore)
+        return FieldReason(Reason.RESTORED_TOO_EARLY, first_restore)
     # A restore that has worked leaves only steps that the saga has not got to.
-    return Outcome(Reason.UNDO_INEFFECTIVE, last) if last.is_mark or not last.effects else None
+    return FieldReason(Reason.UNDO_INEFFECTIVE, last) if last.is_mark or not last.effects else None
 
 
-def _of_counter(history: History, field: Field) -> Outcome | None:
+def _of_counter(history: History, field: Field) -> FieldReason | None:
     """Compare what the steps have added to a number in a database with what the reactions gave back."""
-    steps, reactions = [], []
+    steps: list[tuple[Call, float]] = []
+    reactions: list[tuple[Call, float]] = []
     for write in history.field_writes[field]:
         if write.effect is not None:
             call = history.calls[write.effect.call]
             (steps if _is_step(history, call) else reactions).append((call, amount_of(write.change)))
     if not steps:
-        return Outcome(Reason.UNDO_MISDIRECTED, reactions[-1][0])
+        return FieldReason(Reason.UNDO_MISDIRECTED, reactions[-1][0])
     if not reactions:
         return _given_to_another(history, field, [amount for _, amount in steps])
     last = reactions[-1][0]
     taken = sum(amount for _, amount in steps)
     if taken * (taken + sum(amount for _, amount in reactions)) <= 0:
-        return Outcome(Reason.UNDO_EXCESSIVE, last)
+        return FieldReason(Reason.UNDO_EXCESSIVE, last)
     is_exact = all(any(isclose(-back, amount) for _, amount in steps) for _, back in reactions)
-    return None if is_exact else Outcome(Reason.UNDO_INCOMPLETE, last)
+    return None if is_exact else FieldReason(Reason.UNDO_INCOMPLETE, last)
 
 
-def _given_to_another(history: History, field: Field, amounts: list[float]) -> Outcome | None:
+def _given_to_another(history: History, field: Field, amounts: list[float]) -> FieldReason | None:
     for call in history.calls:
         for change in call.first.sets if call.is_mark else ():
             if change.field.column == field.column and -amount_of(change) in amounts:
-                return Outcome(Reason.UNDO_INEFFECTIVE, call)
+                return FieldReason(Reason.UNDO_INEFFECTIVE, call)
     return None
 
 

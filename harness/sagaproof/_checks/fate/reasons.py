@@ -51,9 +51,16 @@ def why_step_remains(history: History, effect: Effect, *, is_temporary: bool, ha
     # A step that is reverted after a success has to be reverted after a failure too, pivot or not.
     if not is_temporary and (why := _no_way_back(history, effect)):
         return why
+    return _why_not_compensated(history, effect, has_row=has_row)
+
+
+def _why_not_compensated(history: History, effect: Effect, *, has_row: bool) -> Why:
+    """Explain an effect that the saga knew of, and should have compensated."""
+    call = history.calls[effect.call]
     reacted = _reacted(history, effect) or _failed_look_up(history, effect)
     if reacted is not None and reacted.reason is Reason.UNDO_FAILED:
         return reacted
+    # If the saga has written to the field after a failed compensation, that failure has not stopped it.
     for undo in (*all_undos(history), *_marks(history)):
         if not undo.ok and (reacted is None or undo.started > reacted.since):
             return Why(Reason.ROLLBACK_STOPPED, undo, failed_at(undo))

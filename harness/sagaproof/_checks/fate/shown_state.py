@@ -12,7 +12,7 @@ from sagaproof._model.diff import Difference
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
-from sagaproof._model.shown_state import Cause, Leftover
+from sagaproof._model.shown_state import Leftover, LeftoverKind
 
 
 def with_shown_paths(history: History, fate: Fate) -> Fate:
@@ -32,7 +32,7 @@ def with_shown_paths(history: History, fate: Fate) -> Fate:
 
 def stray_changes(history: History, evidence: Evidence, abandonment: Abandonment) -> Iterator[Fate]:
     """Yield a record for each call after which a failed saga left a change that belongs to no step."""
-    groups: dict[tuple[int, Cause], list[Leftover]] = {}
+    groups: dict[tuple[int, LeftoverKind], list[Leftover]] = {}
     for stray in history.shown.strays:
         groups.setdefault((stray.call, stray.cause), []).append(stray)
     for (index, cause), strays in groups.items():
@@ -43,7 +43,7 @@ def stray_changes(history: History, evidence: Evidence, abandonment: Abandonment
         effect = _without_effect(call)
         trace = Difference(effect.system, "state", first.shift.path, "value", *first.shift[2:], effect.id)
         fate = Fate(effect, State.REMAINING, Reason.UNDO_INCOMPLETE, call, trace=trace, shown=tuple(strays))
-        if cause in {Cause.TOO_MUCH, Cause.STRAY_UNDO}:
+        if cause in {LeftoverKind.TOO_MUCH, LeftoverKind.STRAY_UNDO}:
             is_escalated = history.is_escalated(effect) or (step is not None and history.is_escalated(step))
             yield fate._replace(visibility=Visibility.ESCALATED) if is_escalated else fate
         elif not abandonment.stands_alone(effect):

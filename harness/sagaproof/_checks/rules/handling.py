@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from sagaproof._checks.fate.record import State
-from sagaproof._checks.rules.trial import Crash, Harm, Kind, Outcome, Step, Trial, Trials
+from sagaproof._checks.rules.trial import Crash, Harm, Kind, Outcome, Trial, Trials, TrialStep
 
 
 def crashing_handler(trial: Trial, _trials: Trials) -> Iterator[Harm]:
@@ -107,7 +107,7 @@ def false_success(trial: Trial, trials: Trials) -> Iterator[Harm]:
         yield Harm(failed, says, _why_optional(trial) or _why_reported(trial, trials), reaction.handler)
 
 
-def _other_work(trial: Trial) -> list[Step]:
+def _other_work(trial: Trial) -> list[TrialStep]:
     """Return the writes that have succeeded. A commit after the failure may only record the failed one."""
     later = [step for step in trial.after if step.kind is not Kind.COMMIT]
     return [step for step in (*trial.before, *later) if step.stays]

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from sagaproof._checks.fate.record import State
-from sagaproof._checks.rules.trial import Harm, Kind, Outcome, Rerun, Step, Trial, Trials, ordering_place
+from sagaproof._checks.rules.trial import Harm, Kind, Outcome, Rerun, Trial, Trials, TrialStep, ordering_place
 from sagaproof._words import completes_draft
 
 _NAME_MIN: Final = 5
@@ -43,11 +43,11 @@ def _gives_up(trial: Trial, trials: Trials) -> bool:
     return trials.succeeds and trial.is_rejected and has_failed
 
 
-def _left_before(trial: Trial) -> list[Step]:
+def _left_before(trial: Trial) -> list[TrialStep]:
     return [step for step in trial.before if step.stays and not step.is_optional]
 
 
-def _is_finished(step: Step, trial: Trial, trials: Trials) -> bool:
+def _is_finished(step: TrialStep, trial: Trial, trials: Trials) -> bool:
     """Whether no work on an object is missing: only reads and clean-ups, or the next items of a loop."""
     missing = [one for one in trials.missing(trial) if one.kind is not Kind.REMOVAL]
     later = [one for one in trials.usual[step.call.index + 1 :] if one.name == step.name]
@@ -56,7 +56,7 @@ def _is_finished(step: Step, trial: Trial, trials: Trials) -> bool:
     return not missing
 
 
-def _is_recorded(step: Step, trial: Trial) -> bool:
+def _is_recorded(step: TrialStep, trial: Trial) -> bool:
     """Whether the id has reached the caller, the log or another system. Its own service has it anyway."""
     # A row that shares a value with the request, such as a name, leads to an object that has no other id.
     names = {
@@ -71,7 +71,7 @@ def _is_recorded(step: Step, trial: Trial) -> bool:
     return step.is_named_in(trial.reaction.known) or any(step.is_named_in(one.sent) for one in records)
 
 
-def _is_picked_up(step: Step, trial: Trial, trials: Trials) -> bool:
+def _is_picked_up(step: TrialStep, trial: Trial, trials: Trials) -> bool:
     """Whether a second attempt goes on with the object of the first."""
     rerun = trial.rerun
     if rerun is not None and rerun.outcome is not Outcome.FAILURE and not rerun.writes[step.name]:
@@ -83,16 +83,16 @@ def _is_picked_up(step: Step, trial: Trial, trials: Trials) -> bool:
     return any(other.goes_on or _reads_like(step, other.after) for other in conflicts)
 
 
-def _reads_like(step: Step, others: Sequence[Step]) -> bool:
+def _reads_like(step: TrialStep, others: Sequence[TrialStep]) -> bool:
     return any(not other.is_write and other.service == step.service for other in others)
 
 
-def _is_looked_up(step: Step, trial: Trial) -> bool:
+def _is_looked_up(step: TrialStep, trial: Trial) -> bool:
     earlier = trial.steps[: step.call.index]
     return _reads_like(step, [read for read in earlier if step.nouns <= read.nouns or not step.nouns])
 
 
-def _why_no_orphan(step: Step, trial: Trial) -> str:
+def _why_no_orphan(step: TrialStep, trial: Trial) -> str:
     if step.is_message or step.is_named_irreversible:
         return "it is named like a message, which is irreversible"
     if trial.error_path:
@@ -107,7 +107,7 @@ def _why_no_orphan(step: Step, trial: Trial) -> str:
     return f"{guessed[0]} may write to no other system" if guessed else ""
 
 
-def _undone_in(step: Step, trials: Trials) -> Trial | None:
+def _undone_in(step: TrialStep, trials: Trials) -> Trial | None:
     """Return a run whose error path undoes this write."""
     point = step.call.first.point
     for other in trials.faulted:
@@ -147,7 +147,7 @@ def _is_held_back(trial: Trial, trials: Trials) -> bool:
     return not any(other.fault.name == "503" and other.error_path for other in trials.failing(trial.failed))
 
 
-def _has_sent_undo(step: Step, trial: Trial, other: Trial) -> bool:
+def _has_sent_undo(step: TrialStep, trial: Trial, other: Trial) -> bool:
     """Whether the code has sent a restore that equals the failed request, so that the fault hit it too."""
     failed = trial.failed
     if not failed.has_other_sender or failed.name != step.name:
@@ -156,14 +156,14 @@ def _has_sent_undo(step: Step, trial: Trial, other: Trial) -> bool:
     return any((undo.name, undo.call.first.args) == request for undo in other.error_path)
 
 
-def _is_completed_by_rerun(step: Step, trial: Trial) -> bool:
+def _is_completed_by_rerun(step: TrialStep, trial: Trial) -> bool:
     rerun = trial.rerun
     if rerun is None or rerun.outcome is Outcome.FAILURE:
         return False
     return not rerun.writes[step.name] and bool(rerun.writes[trial.failed.name])
 
 
-def _why_no_undo(step: Step, trial: Trial, trials: Trials) -> str:
+def _why_no_undo(step: TrialStep, trial: Trial, trials: Trials) -> str:
     """A write that no failure undoes may be the pivot, after which a rollback would be wrong."""
     for later in trial.before[step.call.index + 1 :]:
         is_part = later.service == step.service and step.is_named_in(later.sent)
@@ -202,7 +202,7 @@ def lost_work(trial: Trial, trials: Trials) -> Iterator[Harm]:
     yield Harm(failed, says, _why_not_needed(trial, rerun, work, cause), place)
 
 
-def _why_not_needed(trial: Trial, rerun: Rerun, work: list[Step], cause: Step) -> str:
+def _why_not_needed(trial: Trial, rerun: Rerun, work: list[TrialStep], cause: TrialStep) -> str:
     if trial.failed.is_guess:
         return f"{trial.failed.name} may reach no other system"
     # Once its input is removed, the work is lost whether or not anybody tries again.

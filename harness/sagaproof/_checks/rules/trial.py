@@ -33,7 +33,7 @@ class Frame(NamedTuple):
 
 
 @dataclass(frozen=True, eq=False, kw_only=True)
-class Step:
+class TrialStep:
     """One logical call of a run.
 
     Attributes:
@@ -156,7 +156,7 @@ class Retries(NamedTuple):
     field that has lost its content since the first attempt.
     """
 
-    step: Step
+    step: TrialStep
     copies: int = 0
     excuse: str = ""
     emptied: str = ""
@@ -193,8 +193,8 @@ class Trial:
 
     history: History
     fault: Fault
-    steps: Sequence[Step]
-    failed: Step
+    steps: Sequence[TrialStep]
+    failed: TrialStep
     outcome: Outcome
     result: str
     stored_success: str
@@ -206,17 +206,17 @@ class Trial:
     is_invented: bool
 
     @property
-    def before(self) -> Sequence[Step]:
+    def before(self) -> Sequence[TrialStep]:
         """The calls before the failed one."""
         return self.steps[: self.failed.call.index]
 
     @property
-    def after(self) -> Sequence[Step]:
+    def after(self) -> Sequence[TrialStep]:
         """The calls after the failed one."""
         return self.steps[self.failed.call.index + 1 :]
 
     @property
-    def error_path(self) -> list[Step]:
+    def error_path(self) -> list[TrialStep]:
         """The writes that only the failure brings about: undos, alerts and records of the failure."""
         return [step for step in self.after if step.is_write and not step.is_usual]
 
@@ -244,24 +244,24 @@ class Trials(NamedTuple):
     succeeds.
     """
 
-    usual: Sequence[Step]
+    usual: Sequence[TrialStep]
     faulted: Sequence[Trial]
     succeeds: bool
     says_success: bool
     clean_ups: Sequence[Trial] = ()
 
-    def failing(self, step: Step) -> list[Trial]:
+    def failing(self, step: TrialStep) -> list[Trial]:
         """Return the runs whose fault is at this call."""
         point = step.call.first.point
         return [trial for trial in self.faulted if trial.failed.call.first.point == point]
 
-    def missing(self, trial: Trial) -> list[Step]:
+    def missing(self, trial: Trial) -> list[TrialStep]:
         """Return the writes of the fault-free run that a run lacks."""
         lacking = _applied(self.usual) - _applied(trial.steps)
         return [step for step in self.usual if step.name in lacking]
 
 
-def _applied(steps: Iterable[Step]) -> Counter[str]:
+def _applied(steps: Iterable[TrialStep]) -> Counter[str]:
     return Counter(step.name for step in steps if step.is_write and step.is_usual and step.call.ok)
 
 
@@ -271,14 +271,14 @@ class Harm(NamedTuple):
     With an `excuse` it is only a warning. `guess` is what would make it false if it were wrong.
     """
 
-    step: Step
+    step: TrialStep
     says: str
     excuse: str = ""
     place: str = ""
     guess: str = ""
 
 
-def ordering_place(step: Step, other: Step) -> str:
+def ordering_place(step: TrialStep, other: TrialStep) -> str:
     """Return the line that leads to a step, in the innermost function that also leads to the other."""
     place = ""
     for own, others in zip(step.frames, other.frames, strict=False):

@@ -12,8 +12,8 @@ from sagaproof._model.changes import UNKNOWN, Field, FieldChange, names_failure
 from sagaproof._model.effect import Change
 from sagaproof._model.event import Applied, Called, Event
 from sagaproof._model.history import History
-from sagaproof._model.updates.roles import Judgement, Kind
-from sagaproof._model.updates.writes import Write
+from sagaproof._model.updates.roles import Judgement, WriteKind
+from sagaproof._model.updates.writes import WriteAttempt
 
 
 def unknown_fields(judgement: Judgement) -> frozenset[Field]:
@@ -28,8 +28,10 @@ def with_assumed_values(history: History, judgement: Judgement) -> History:
     unknown = unknown_fields(judgement)
     if not unknown:
         return history
-    steps = [write for write in writes if judgement.roles[write.call].kind in {Kind.STEP, Kind.RELEASE}]
-    marks = [write for write in writes if judgement.roles[write.call].kind is Kind.MARK]
+    steps = [
+        write for write in writes if judgement.roles[write.call].kind in {WriteKind.STEP, WriteKind.RELEASE}
+    ]
+    marks = [write for write in writes if judgement.roles[write.call].kind is WriteKind.MARK]
     candidates = [mark for mark in marks if not any(map(names_failure, mark.sets))]
     assumed = {}
     for field in unknown:
@@ -44,17 +46,21 @@ def with_assumed_values(history: History, judgement: Judgement) -> History:
     return filled
 
 
-def _restore_of(field: Field, steps: list[Write], candidates: list[Write]) -> Write | None:
+def _restore_of(
+    field: Field, steps: list[WriteAttempt], candidates: list[WriteAttempt]
+) -> WriteAttempt | None:
     """Return the write after which a field is taken to have its first value."""
     own_steps = [step for step in steps if field in _values(step)]
     fitting = [one for one in candidates if _may_be_for(one, field, own_steps, steps)]
-    # The steps `pending`, `solved`, `closed` are followed by `open`, `pending`, `solved`: the first was `open`.
+    # If the steps `pending`, `solved` are followed by `open`, `pending`, then the first value was `open`.
     used = [_values(step)[field] for step in own_steps]
     new = [one for one in fitting if _values(one).get(field) not in used]
     return next(reversed(new or fitting), None)
 
 
-def _may_be_for(restore: Write, field: Field, own_steps: list[Write], steps: list[Write]) -> bool:
+def _may_be_for(
+    restore: WriteAttempt, field: Field, own_steps: list[WriteAttempt], steps: list[WriteAttempt]
+) -> bool:
     """Return whether a write may restore a field, although it need not name it."""
     named = _values(restore).keys()
     if field in named:
@@ -66,7 +72,7 @@ def _may_be_for(restore: Write, field: Field, own_steps: list[Write], steps: lis
     return not related or any(step in own_steps for step in related)
 
 
-def _values(write: Write) -> dict[Field, object]:
+def _values(write: WriteAttempt) -> dict[Field, object]:
     return {change.field: change.after for change in write.sets}
 
 

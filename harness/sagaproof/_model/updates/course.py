@@ -25,7 +25,7 @@ from sagaproof._model.masking import mask
 from sagaproof._model.operation import Operation
 from sagaproof._model.point import Phase
 from sagaproof._model.timestamps import without_timestamps
-from sagaproof._model.updates.writes import Write
+from sagaproof._model.updates.writes import WriteAttempt
 
 _BOUNDS: Final = frozenset({ToolRequested, ToolReturned, Died, Restarted, Redelivered})
 
@@ -73,7 +73,7 @@ class Course:
         began = self.stretch_at(position).began
         return any(began <= failure < position for failure in self._failures)
 
-    def takes_due(self, write: Write, restored: list[FieldChange]) -> bool:
+    def takes_due(self, write: WriteAttempt, restored: list[FieldChange]) -> bool:
         """Return whether the fault-free run makes a write that is still to come here, and tick it off."""
         due = self.stretch_at(write.position).due
         names = self._names(write.operation, write.called.args, restored)
@@ -115,7 +115,7 @@ class Course:
         return [self._masked((operation.full, args))]
 
     def _masked(self, value: object) -> Hashable:
-        return without_timestamps(mask(value, self._created))  # type: ignore[return-value]  # of tuples
+        return without_timestamps(mask(value, self._created))
 
     def _divide(self) -> None:
         history = self._history

@@ -20,9 +20,9 @@ from sagaproof._model.history import History
 from sagaproof._model.interleaving import owners
 from sagaproof._model.updates.assumptions import unknown_fields, with_assumed_values
 from sagaproof._model.updates.course import Course, Stretch
-from sagaproof._model.updates.roles import Judgement, Kind, Role, rewritten
-from sagaproof._model.updates.stacks import Match, Stacks
-from sagaproof._model.updates.writes import Retries, Write, changes_of, writes_of
+from sagaproof._model.updates.roles import Judgement, WriteKind, WriteRole, rewritten
+from sagaproof._model.updates.stacks import Restoration, Stacks
+from sagaproof._model.updates.writes import Retries, WriteAttempt, changes_of, writes_of
 
 
 def judged(history: History, fault_free: History | None) -> History:
@@ -70,7 +70,7 @@ class _Judge:
         self._committed: set[Field] = set()
         """The fields of earlier commits, with or without effect."""
 
-    def attempt(self, write: Write) -> None:
+    def attempt(self, write: WriteAttempt) -> None:
         """Decide what an attempt is, from what it asks for."""
         stacks = self._stacks
         if not write.operation.is_commit:
@@ -85,13 +85,13 @@ class _Judge:
             self._role_of_commit(write, matches) if write.operation.is_commit else self._role(write, matches)
         )
         self._judgement.roles[write.call] = role
-        if role.kind is Kind.STEP and not write.operation.is_commit:
+        if role.kind is WriteKind.STEP and not write.operation.is_commit:
             for change in write.sets:
                 stacks.add_request(write.call, change)
-        elif role.kind is not Kind.STEP:
+        elif role.kind is not WriteKind.STEP:
             # A step that changed nothing is dealt with now, and an equal restore is for an earlier one.
             stacks.remove(match for match in matches if all(one.effect is None for one in match.removed))
-        if role.kind in {Kind.RESTORE, Kind.MARK}:
+        if role.kind in {WriteKind.RESTORE, WriteKind.MARK}:
             stretch = self._course.stretch_at(write.position)
             self._rolled_back.update((stretch, change.field) for change in write.sets)
 
@@ -108,7 +108,7 @@ class _Judge:
                 stacks.remove(stacks.matches(changes, by_amount=False))
             return
         matches = []
-        if self._judgement.roles[write.call].kind is not Kind.STEP:
+        if self._judgement.roles[write.call].kind is not WriteKind.STEP:
             matches = self._matches(write, changes)
         targets = [match.target.effect for match in matches if match.target.effect is not None]
         if targets:
@@ -123,10 +123,10 @@ class _Judge:
         if (wrote.system, change.table, change.key) in self._rows:
             self._stacks.note_values(field_changes(self._history.tables[wrote.system, change.table], change))
 
-    def _matches(self, write: Write, changes: Iterable[FieldChange]) -> list[Match]:
+    def _matches(self, write: WriteAttempt, changes: Iterable[FieldChange]) -> list[Restoration]:
         return self._stacks.matches(changes, by_amount=write.operation.is_commit)
 
-    def _role(self, write: Write, matches: list[Match]) -> Role:
+    def _role(self, write: WriteAttempt, matches: list[Restoration]) -> WriteRole:
         course, position = self._course, write.position
         changed = {change.field for change in write.sets if change.before != change.after}
         stretch = course.stretch_at(position)
@@ -144,16 +144,16 @@ class _Judge:
             one for one in matches if one.target.effect is not None and one.target.call >= stretch.began
         ]
         if changed and changed <= {match.field for match in released}:
-            return _role_of_reaction(released)._replace(kind=Kind.RELEASE)
-        return Role(Kind.STEP)
+            return _role_of_reaction(released)._replace(kind=WriteKind.RELEASE)
+        return WriteRole(WriteKind.STEP)
 
-    def _is_in_rollback(self, write: Write) -> bool:
+    def _is_in_rollback(self, write: WriteAttempt) -> bool:
         """Return whether a restore has come before in the same stretch, although no call has failed."""
         began = self._course.stretch_at(write.position).began
         roles = self._judgement.roles
-        return any(call >= began and role.kind is Kind.RESTORE for call, role in roles.items())
+        return any(call >= began and role.kind is WriteKind.RESTORE for call, role in roles.items())
 
-    def _role_of_commit(self, write: Write, matches: list[Match]) -> Role:
+    def _role_of_commit(self, write: WriteAttempt, matches: list[Restoration]) -> WriteRole:
         """A commit may write many rows. Only those that earlier commits have written show its purpose."""
         course = self._course
         restored = {match.field for match in matches}
@@ -161,14 +161,14 @@ class _Judge:
         self._committed.update(change.field for change in write.sets)
         is_due = course.takes_due(write, again)
         if not again or not course.is_after_failure(write.position):
-            return Role(Kind.STEP)
+            return WriteRole(WriteKind.STEP)
         if matches:
             role = _role_of_reaction(matches)
-            return role._replace(kind=Kind.RELEASE) if is_due else role
+            return role._replace(kind=WriteKind.RELEASE) if is_due else role
         has_failed = course.stretch_at(write.position).has_failed or any(map(names_failure, again))
-        return Role(Kind.MARK if has_failed and not is_due else Kind.STEP)
+        return WriteRole(WriteKind.MARK if has_failed and not is_due else WriteKind.STEP)
 
-    def _written_again(self, write: Write) -> list[FieldChange]:
+    def _written_again(self, write: WriteAttempt) -> list[FieldChange]:
         """Return the changes to a column that an earlier commit has set, and those that mark its rows."""
         rows = {field.row for field in self._committed}
         columns = {field.column for field in self._committed if field.name}
@@ -179,10 +179,10 @@ class _Judge:
         ]
 
 
-def _role_of_reaction(matches: list[Match]) -> Role:
+def _role_of_reaction(matches: list[Restoration]) -> WriteRole:
     if not matches:
-        return Role(Kind.MARK)
+        return WriteRole(WriteKind.MARK)
     applied = [match.target for match in matches if match.target.effect is not None]
     target = min(applied or [match.target for match in matches], key=lambda entry: entry.call)
     possible = {entry.call for match in matches for entry in match.possible}
-    return Role(Kind.RESTORE, target.call, target.effect, tuple(sorted(possible - {target.call})))
+    return WriteRole(WriteKind.RESTORE, target.call, target.effect, tuple(sorted(possible - {target.call})))

@@ -24,10 +24,10 @@ from sagaproof._model.event import (
 )
 from sagaproof._model.history import History
 from sagaproof._model.point import Phase
-from sagaproof._model.updates.writes import Write, attempt_behind
+from sagaproof._model.updates.writes import WriteAttempt, attempt_behind
 
 
-class Kind(Enum):
+class WriteKind(Enum):
     """What a write is to its saga."""
 
     STEP = auto()
@@ -36,10 +36,10 @@ class Kind(Enum):
     MARK = auto()
 
 
-class Role(NamedTuple):
-    """The kind of a call, with the call and the effect that it takes back, and the `others` of a `Binding`."""
+class WriteRole(NamedTuple):
+    """The kind of a call, and the call and the effect that it takes back. `others` is as in `Binding`."""
 
-    kind: Kind
+    kind: WriteKind
     target: int | None = None
     effect: int | None = None
     others: tuple[int, ...] = ()
@@ -49,8 +49,8 @@ class Role(NamedTuple):
 class Judgement:
     """Calls are given by the position of their first attempt, and effects by their ids."""
 
-    writes: dict[int, Write]
-    roles: dict[int, Role] = field(default_factory=dict)
+    writes: dict[int, WriteAttempt]
+    roles: dict[int, WriteRole] = field(default_factory=dict)
     targets: dict[int, int] = field(default_factory=dict)
     """For each effect that restores a field, the effect that had replaced its value."""
     taken_back: dict[int, list[int]] = field(default_factory=dict)
@@ -104,7 +104,7 @@ class _Rewriter:
         write = self._judgement.writes.get(position)
         if write is not None:
             role = self._judgement.roles[write.call]
-            phase = Phase.FORWARD if role.kind is Kind.STEP else Phase.UNDO
+            phase = Phase.FORWARD if role.kind is WriteKind.STEP else Phase.UNDO
             self._is_compensating |= phase is Phase.UNDO and not write.operation.is_commit
             called = called._replace(phase=phase, undoes=self._binding(role), sets=write.sets)
         elif called.phase is Phase.UNDO:
@@ -121,7 +121,7 @@ class _Rewriter:
             call=self._number[position], retried_commit=self._of_call(called.retried_commit)
         )
 
-    def _binding(self, role: Role) -> Binding | None:
+    def _binding(self, role: WriteRole) -> Binding | None:
         if role.target is None:
             return None
         others = tuple(self._number[other] for other in role.others)
@@ -130,7 +130,7 @@ class _Rewriter:
             role.effect,
             certain=not {change.field for change in self._judgement.writes[role.target].sets}
             <= self._judgement.assumed,
-            is_rollback=role.kind is Kind.RESTORE,
+            is_rollback=role.kind is WriteKind.RESTORE,
             others=others,
         )
 

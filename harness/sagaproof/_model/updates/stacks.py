@@ -12,14 +12,14 @@ from sagaproof._model.changes import UNKNOWN, Field, FieldChange, amount_of, is_
 
 @dataclass(slots=True, eq=False)
 class Entry:
-    """A write to one field. `call` is the position of its first attempt. Without `effect` it changed nothing."""
+    """A write to one field, with its `effect` if it had one. `call` is the position of its first attempt."""
 
     call: int
     change: FieldChange
     effect: int | None = None
 
 
-class Match(NamedTuple):
+class Restoration(NamedTuple):
     """What a value would take back. `target` is the latest write that has replaced this value.
 
     `removed` are the writes that would be gone, and `possible` all that it may be meant for. After
@@ -69,7 +69,7 @@ class Stacks:
             entries[:] = [entry for entry in entries if entry.call != call or entry.effect is not None]
             entries.append(Entry(call, change, effect))
 
-    def matches(self, changes: Iterable[FieldChange], *, by_amount: bool) -> list[Match]:
+    def matches(self, changes: Iterable[FieldChange], *, by_amount: bool) -> list[Restoration]:
         """Return what these changes would take back. With `by_amount`, numbers are counters."""
         found = []
         for change in changes:
@@ -84,7 +84,7 @@ class Stacks:
                 found.append(match)
         return found
 
-    def remove(self, matches: Iterable[Match]) -> list[int]:
+    def remove(self, matches: Iterable[Restoration]) -> list[int]:
         """Take writes back, and return the effects of which nothing is left after that."""
         gone = []
         for match in matches:
@@ -98,23 +98,23 @@ class Stacks:
         return sorted(gone)
 
 
-def _by_value(change: FieldChange, entries: list[Entry]) -> Match | None:
+def _by_value(change: FieldChange, entries: list[Entry]) -> Restoration | None:
     if change.after == UNKNOWN:
         return None
     fitting = [at for at, entry in enumerate(entries) if is_back(entry.change.before, change.after)]
     if not fitting:
         return None
-    return Match(change.field, entries[fitting[-1]], entries[fitting[-1] :], entries[fitting[0] :])
+    return Restoration(change.field, entries[fitting[-1]], entries[fitting[-1] :], entries[fitting[0] :])
 
 
-def _by_amount(change: FieldChange, entries: list[Entry]) -> Match | None:
+def _by_amount(change: FieldChange, entries: list[Entry]) -> Restoration | None:
     """Match a counter. After `80 -> 30 -> 10`, a change to 60 takes back the first write alone."""
     amount = amount_of(change)
     opposite = [entry for entry in entries if amount_of(entry.change) * amount < 0]
     equal = [entry for entry in opposite if isclose(-amount_of(entry.change), amount)]
     if equal:
-        return Match(change.field, equal[-1], equal[-1:], equal)
+        return Restoration(change.field, equal[-1], equal[-1:], equal)
     by_value = _by_value(change, entries)
     if by_value is None and opposite:  # it gives back a part, or too much
-        return Match(change.field, opposite[-1], [], opposite)
+        return Restoration(change.field, opposite[-1], [], opposite)
     return by_value

@@ -18,7 +18,7 @@ from sagaproof._model.timestamps import without_timestamps
 
 
 @dataclass(slots=True, eq=False)
-class Write:
+class WriteAttempt:
     """An attempt of an update or a commit. `sets` has what it asks for, whether or not it was applied."""
 
     position: int
@@ -27,7 +27,7 @@ class Write:
     has_succeeded: bool
     effects: list[Effect]
     sets: tuple[FieldChange, ...] = ()
-    retries: Write | None = None
+    retries: WriteAttempt | None = None
     """The first attempt of its call, if it is a later one."""
     call: int = field(init=False)
     """The position of the first attempt of its call."""
@@ -41,7 +41,7 @@ class Write:
         return self.operation.full, str(self.called.args.get(self.operation.ref or ""))
 
 
-def writes_of(history: History) -> dict[int, Write]:
+def writes_of(history: History) -> dict[int, WriteAttempt]:
     """Return the attempts of a run by position."""
     writes = [write for call in history.calls if call.sets_fields for write in _attempts(history, call)]
     writes.sort(key=lambda write: write.position)
@@ -65,7 +65,7 @@ def changes_of(history: History, effect: Effect) -> list[FieldChange]:
     return changes
 
 
-def _attempts(history: History, call: Call) -> Iterator[Write]:
+def _attempts(history: History, call: Call) -> Iterator[WriteAttempt]:
     effects: dict[Arrival, list[Effect]] = {}
     for effect in call.effects:
         position = history.applied_at[effect.id]
@@ -74,7 +74,9 @@ def _attempts(history: History, call: Call) -> Iterator[Write]:
         effects.setdefault(attempt_behind(call, position, is_late=applied.late), []).append(effect)
     for arrival in call.arrivals:
         has_succeeded = arrival.told is not None and arrival.told.ok
-        yield Write(arrival.position, arrival.called, call.operation, has_succeeded, effects.get(arrival, []))
+        yield WriteAttempt(
+            arrival.position, arrival.called, call.operation, has_succeeded, effects.get(arrival, [])
+        )
 
 
 def attempt_behind(call: Call, position: int, *, is_late: bool) -> Arrival:
@@ -86,11 +88,11 @@ def attempt_behind(call: Call, position: int, *, is_late: bool) -> Arrival:
     return earlier[-1]
 
 
-def _applied(history: History, write: Write) -> list[FieldChange]:
+def _applied(history: History, write: WriteAttempt) -> list[FieldChange]:
     return changes_of(history, write.effects[0]) if write.effects else []
 
 
-def _requested(history: History, write: Write, fields: list[Field]) -> tuple[FieldChange, ...]:
+def _requested(history: History, write: WriteAttempt, fields: list[Field]) -> tuple[FieldChange, ...]:
     """Return what an attempt asks for. `fields` are those of its object that any attempt has changed."""
     called, operation = write.called, write.operation
     if operation.restores is None:
@@ -122,15 +124,16 @@ class Retries:
 
     def __init__(self, history: History) -> None:
         self._history = history
-        self._by_key: dict[tuple[str, str], Write] = {}
-        self._latest: dict[Hashable, Write] = {}
+        self._by_key: dict[tuple[str, str], WriteAttempt] = {}
+        self._latest: dict[Hashable, WriteAttempt] = {}
         """The latest attempt on each field."""
 
-    def link(self, write: Write, *, may_restore: bool) -> None:
+    def link(self, write: WriteAttempt, *, may_restore: bool) -> None:
         """Set `retries` of the next attempt. It `may_restore` if it asks for a value that its field had."""
         if write.operation.is_commit:
             return  # every commit is a call of its own
-        places = [change.field for change in write.sets] or [write.subject]
+        places: list[Hashable] = [change.field for change in write.sets]
+        places = places or [write.subject]
         key = write.called.key
         earlier = None if key is None else self._by_key.get((write.operation.full, key))
         if earlier is None:
@@ -142,7 +145,9 @@ class Retries:
             self._by_key.setdefault((write.operation.full, key), write)
         self._latest.update(dict.fromkeys(places, write))
 
-    def _failed_before(self, write: Write, places: list[Any], *, may_restore: bool) -> Write | None:
+    def _failed_before(
+        self, write: WriteAttempt, places: list[Hashable], *, may_restore: bool
+    ) -> WriteAttempt | None:
         """Return the failed attempt with the same request, if no other write to its fields came between."""
         latest = {self._latest.get(place) for place in places}
         failed = latest.pop()
@@ -157,12 +162,12 @@ class Retries:
             return None
         return failed
 
-    def _overlap(self, first: Write, second: Write) -> bool:
+    def _overlap(self, first: WriteAttempt, second: WriteAttempt) -> bool:
         """Return whether an attempt was still under way, as that of an equal tool call in one turn is."""
         arrivals = self._history.calls[first.called.call].arrivals
         return any(one.position == first.position and one.told_position > second.position for one in arrivals)
 
-    def _ends_saga(self, failed: Write, again: Write) -> bool:
+    def _ends_saga(self, failed: WriteAttempt, again: WriteAttempt) -> bool:
         """Return whether the saga fails because of an attempt, although the same request then succeeds."""
         history = self._history
         if history.claim is Claim.COMPLETED or history.restarted:
@@ -174,7 +179,7 @@ class Retries:
         return not has_other_failure and GaveUp not in map(type, later)
 
 
-def _request(write: Write) -> object:
+def _request(write: WriteAttempt) -> object:
     if write.called.sets:  # the arguments of a mock's update depend on its address
         return write.operation.full, [(one.field, one.after) for one in write.sets]
     return write.operation.full, without_timestamps(write.called.args)
