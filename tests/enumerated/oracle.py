@@ -29,6 +29,7 @@ class Verdict:
     """The ids that may come first. With `PASS` beside an id, the manual supports both answers."""
 
     allowed: frozenset
+    lacks_evidence: bool = False  # a database shows no write that changes nothing, and here that matters
 
     @property
     def is_buggy(self):
@@ -48,7 +49,8 @@ def verdict_of(steps, style, gives_up, traits):
 
     # A commit that changes no row is no call, so a database may be judged with or without it.
     views = (every_call, changes_only) if traits.has_rows else (every_call,)
-    return Verdict(frozenset().union(*(first_problems(list(findings_from({}, view))) for view in views)))
+    answers = [frozenset(first_problems(list(findings_from({}, view)))) for view in views]
+    return Verdict(frozenset().union(*answers), lacks_evidence=answers[0] != answers[-1])
 
 
 def first_problems(findings):

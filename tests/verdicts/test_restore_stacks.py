@@ -254,7 +254,7 @@ def test_the_restore_of_an_unchanged_value_is_no_retry_because_it_shares_helpers
 
 
 @pytest.mark.parametrize("read", [None, "t_2", "t_1"])
-def test_a_rollback_may_restore_an_equal_value_that_it_has_not_read_and_gets_a_note(read):
+def test_a_rollback_may_restore_an_equal_value_that_it_has_not_read(read):
     def saga(tickets):
         if read:
             tickets.status = "open" if read == "t_1" else "solved"
@@ -268,8 +268,7 @@ def test_a_rollback_may_restore_an_equal_value_that_it_has_not_read_and_gets_a_n
 
     campaign = explored_on_tickets(saga, "tickets.set_status.1=lost")
     assert problems(campaign) == set()
-    is_noted = any("counts as its undo" in note for note in campaign.notes)
-    assert is_noted == (read != "t_1")
+    assert campaign.unverified_steps == (set() if read == "t_1" else {"tickets.set_status"})
 
 
 @pytest.mark.parametrize(

@@ -422,7 +422,8 @@ def test_the_restore_of_a_failed_update_undoes_no_earlier_one_with_that_value(la
         assert machine(RestoringAll).replay(script, plan.format(3), level="basic") is None
     else:
         script = Script("s", tuple(statuses("pending", "open", "solved", last)))
-        assert "reported 'compensated'" in failure(machine(Oldest), script, plan.format(4), "basic")
+        text = failure(machine(Oldest), script, plan.format(4), "basic")
+        assert text.startswith("wrong-compensation-order")
 
 
 def test_a_call_in_a_parallel_turn_may_be_the_one_that_a_repetition_is_answered_from():

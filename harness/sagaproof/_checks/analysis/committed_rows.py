@@ -19,6 +19,7 @@ from sagaproof._model.masking import mask
 from sagaproof._model.matching import without_numbers
 from sagaproof._model.operation import EffectClass, TableInfo
 from sagaproof._model.timestamps import without_timestamps
+from sagaproof._wire.request_terms import Terms
 from sagaproof._words import is_id_field, is_status_field
 
 _DIGITS: Final = 9
@@ -319,13 +320,17 @@ def has_pending_outbox(history: History, other: History | None = None) -> bool:
 
 
 def is_only_notifying(history: History, failed: Call) -> bool:
-    """Whether the rows are as after a success, and the failed call is irreversible but has no amount."""
+    """Whether the rows are as after a success, and the failed call is irreversible but has no amount.
+
+    An order stays valid if its confirmation cannot be mailed. A debit does not if its payout is refused.
+    """
     fault_free, operation = history.twin, failed.operation
     if (
         fault_free is None
         or fault_free is history
         or operation.cls is not EffectClass.IRREVERSIBLE
         or operation.amount
+        or Terms.of(failed.first.args).amounts
     ):
         return False
     has_other_steps = any(

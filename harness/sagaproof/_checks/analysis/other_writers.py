@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import pairwise
+from itertools import combinations
 from typing import NamedTuple
 
 from sagaproof._model.changes import EXISTS, FieldChange, FieldWrite
@@ -45,14 +45,16 @@ def overwrites(history: History) -> Iterator[Overwrite]:
     for field, writes in history.field_writes.items():
         if field.row in created or writes[-1].effect is None:
             continue
-        for theirs, ours in pairwise(writes):
+        for theirs, ours in combinations(writes, 2):
             if theirs.effect is not None or ours.effect is None or ours.effect.environment:
                 continue
-            binding = history.calls[ours.effect.call].undoes
-            if binding is None or binding.call is None or writes[-1].change.after == theirs.change.after:
+            value = theirs.change.after
+            if ours.change.before != value or writes[-1].change.after == value:
                 continue
-            if history.calls[binding.call].started < theirs.position:
-                yield Overwrite(history.calls[binding.call], ours.effect, ours.change)
+            binding = history.calls[ours.effect.call].undoes
+            step = None if binding is None or binding.call is None else history.calls[binding.call]
+            if step is not None and step.started < theirs.position:
+                yield Overwrite(step, ours.effect, ours.change)
 
 
 def _creates(write: FieldWrite) -> bool:

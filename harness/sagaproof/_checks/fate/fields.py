@@ -87,15 +87,20 @@ def _of_counter(history: History, field: Field) -> FieldReason | None:
         return _given_to_another(history, field, [amount for _, amount in steps])
     last = reactions[-1][0]
     taken = sum(amount for _, amount in steps)
-    if taken * (taken + sum(amount for _, amount in reactions)) <= 0:
-        return FieldReason(Reason.UNDO_EXCESSIVE, last)
+    left = taken + sum(amount for _, amount in reactions)
+    if taken * left <= 0:
+        failed = (call for call in history.calls if _is_step(history, call) and not call.effects)
+        refused = [
+            amount_of(change) for call in failed for change in call.first.sets if change.field == field
+        ]
+        return FieldReason(Reason.UNDO_MISDIRECTED if -left in refused else Reason.UNDO_EXCESSIVE, last)
     is_exact = all(any(isclose(-back, amount) for _, amount in steps) for _, back in reactions)
     return None if is_exact else FieldReason(Reason.UNDO_INCOMPLETE, last)
 
 
 def _given_to_another(history: History, field: Field, amounts: list[float]) -> FieldReason | None:
     for call in history.calls:
-        for change in call.first.sets if call.is_mark else ():
+        for change in () if _is_step(history, call) else call.first.sets:
             if change.field.column == field.column and -amount_of(change) in amounts:
                 return FieldReason(Reason.UNDO_INEFFECTIVE, call)
     return None

@@ -30,7 +30,7 @@ class Reason(Enum):
     UNDO_INCOMPLETE = auto()  # its compensation left some or all of it, although no fault got in its way
     UNDO_INEFFECTIVE = auto()  # its compensation names another object, or is always rejected
     UNDO_EXCESSIVE = auto()  # commits have given back more of a counter than its steps took
-    UNDO_MISDIRECTED = auto()  # a commit has given something back to a counter that no step has changed
+    UNDO_MISDIRECTED = auto()  # a commit has given back an amount that no step has taken from its counter
     RESTORED_TOO_EARLY = auto()  # its field got its first value back, and then that of a later step again
     OVERWROTE = auto()  # it restores a step that changed nothing, and has replaced another writer's value
     HARMLESS_VALUE = auto()  # its field ends with a value that names the failure, or with false for NULL

@@ -85,10 +85,10 @@ class _Judge:
             self._role_of_commit(write, matches) if write.operation.is_commit else self._role(write, matches)
         )
         self._judgement.roles[write.call] = role
-        if role.kind is WriteKind.STEP and not write.operation.is_commit:
+        if role.kind is WriteKind.STEP:
             for change in write.sets:
                 stacks.add_request(write.call, change)
-        elif role.kind is not WriteKind.STEP:
+        else:
             # A step that changed nothing is dealt with now, and an equal restore is for an earlier one.
             stacks.remove(match for match in matches if all(one.effect is None for one in match.removed))
         if role.kind in {WriteKind.RESTORE, WriteKind.MARK}:

@@ -113,7 +113,8 @@ def _by_amount(change: FieldChange, entries: list[Entry]) -> Restoration | None:
     opposite = [entry for entry in entries if amount_of(entry.change) * amount < 0]
     equal = [entry for entry in opposite if isclose(-amount_of(entry.change), amount)]
     if equal:
-        return Restoration(change.field, equal[-1], equal[-1:], equal)
+        target = max(reversed(equal), key=lambda entry: entry.effect is not None)
+        return Restoration(change.field, target, [target], equal)
     by_value = _by_value(change, entries)
     if by_value is None and opposite:  # it gives back a part, or too much
         return Restoration(change.field, opposite[-1], [], opposite)

@@ -155,7 +155,7 @@ class Retries:
             return None
         if failed.called.key != write.called.key and (may_restore or self._overlap(failed, write)):
             return None
-        if may_restore and GaveUp in map(type, self._history.events[failed.position : write.position]):
+        if GaveUp in map(type, self._history.events[failed.position : write.position]):
             return None
         # status=open -> timeout; status=open -> ok; raises the timeout. To this saga, the step has failed.
         if may_restore and write.has_succeeded and self._ends_saga(failed, write):
