@@ -285,6 +285,14 @@ def is_bookkeeping_column(name: str) -> bool:
     return is_version or _ends_with(name, "(updated|modified|changed)(_at|_on|_date|_time)?")
 
 
+def is_link_column(name: str, value: object) -> bool:
+    """Whether a column names an object, unlike a counter such as `retry_number` or a `last_request_id`."""
+    if isinstance(value, int | float) and not _ends_with(name, "id"):
+        return False
+    is_of_attempt = is_key_name(name) or _has(name, "last request trace span correlation revision")
+    return is_id_field(name) and not is_of_attempt
+
+
 def is_status_field(name: str) -> bool:
     """Whether a field holds the status of its row."""
     return _ends_with(name, "status state")

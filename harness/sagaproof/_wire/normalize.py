@@ -19,7 +19,7 @@ from sagaproof.saga.redaction import REDACTED, is_secret
 
 Path: TypeAlias = tuple[str, ...]
 
-_VARIES: Final = "<varies>"
+VARIES: Final = "<varies>"
 _TIME: Final = "<time>"
 _DEPTH_MAX: Final = 12
 _TEXT_MAX: Final = 2000
@@ -37,6 +37,8 @@ class Normalizer:
 
     def __init__(self) -> None:
         self._varying: set[Path] = set()
+        self._sometimes_unset: set[Path] = set()
+        """The varying fields that have a value in one fault-free run, and none in the other."""
         self._samples: dict[Path, list[Any]] | None = None
         self._aliases: dict[str, str] = {}
         self._large: dict[Hashable, tuple[Any, Any]] = {}
@@ -46,6 +48,11 @@ class Normalizer:
         """Forget the aliases of the previous run."""
         self._aliases = {}
 
+    @property
+    def is_sampling(self) -> bool:
+        """Whether this is one of the fault-free runs that show what varies."""
+        return self._samples is not None
+
     def start_sample(self) -> dict[Path, list[Any]]:
         """Collect the values of the next run in the returned mapping."""
         self._samples = {}
@@ -53,11 +60,14 @@ class Normalizer:
 
     def learn(self, first: Mapping[Path, list[Any]], second: Mapping[Path, list[Any]]) -> bool:
         """Mask whatever differs between two samples from now on, and return whether that is anything new."""
-        self._samples, known = None, len(self._varying)
+        self._samples, known = None, len(self._varying) + len(self._sometimes_unset)
         for path, values in first.items():
             for one, other in zip(values, second.get(path, ()), strict=False):
-                self._varying.update(_differences(one, other, path))
-        return len(self._varying) > known
+                for field, has_unset in _differences(one, other, path):
+                    self._varying.add(field)
+                    if has_unset:
+                        self._sometimes_unset.add(field)
+        return len(self._varying) + len(self._sometimes_unset) > known
 
     def arguments(
         self, operation: str, fields: Mapping[str, Any], *, forward: bool, source: Hashable = None
@@ -78,6 +88,18 @@ class Normalizer:
         self._sample(path, value)
         return dict(found) if isinstance(found, dict) else {"arguments": found}
 
+    def row(self, table: str, columns: Mapping[str, Any]) -> dict[str, Any]:
+        """Normalize the row of a database. A masked column still shows whether it is set."""
+        return self._with_unset(columns, self.arguments(table, columns, forward=True), (table, "arguments"))
+
+    def _with_unset(self, raw: Mapping[str, Any], masked: dict[str, Any], path: Path) -> dict[str, Any]:
+        for name, shown in masked.items():
+            if isinstance(shown, dict) and isinstance(raw.get(name), Mapping):
+                self._with_unset(raw[name], shown, (*path, name))
+            elif name in raw and is_unset(raw[name]) and (*path, name) not in self._sometimes_unset:
+                masked[name] = raw[name]
+        return masked
+
     def identifier(self, operation: str, kind: str, value: object) -> str:
         """Return a reference or key, or a numbered alias such as `<ref 1>` if it differs between runs."""
         text = str(value)
@@ -90,13 +112,18 @@ class Normalizer:
         """Return the name that a reference has in the history."""
         return self._aliases.get(str(value)) or self._aliased(str(value), _ALIAS_MIN)
 
+    def reference(self, value: object) -> str | None:
+        """Return the alias of a text that is the varying id of an object of a service."""
+        alias = self._aliases.get(value, "") if isinstance(value, str) and len(value) >= _ALIAS_MIN else ""
+        return alias if alias.startswith("<ref ") else None
+
     def _sample(self, path: Path, value: object) -> None:
         if self._samples is not None:
             self._samples.setdefault(path, []).append(value)
 
     def _normal(self, value: Any, path: Path, shortest: int) -> Any:
         if path in self._varying:
-            return _VARIES
+            return VARIES
         if isinstance(value, dict):
             return {
                 name: REDACTED if is_secret(name) else self._normal(inner, (*path, name), shortest)
@@ -123,7 +150,13 @@ def masked_times(text: str) -> str:
     return _TIMESTAMP.sub(_TIME, text) if ":" in text else text
 
 
-def _differences(one: Any, other: Any, path: Path) -> Iterator[Path]:
+def is_unset(value: object) -> bool:
+    """Whether a value is NULL or an empty text."""
+    return value is None or (isinstance(value, str) and not value)
+
+
+def _differences(one: Any, other: Any, path: Path) -> Iterator[tuple[Path, bool]]:
+    """Yield each path at which two values differ, and whether one of them is unset there."""
     if one == other:
         return
     if isinstance(one, dict) and isinstance(other, dict) and one.keys() == other.keys():
@@ -133,7 +166,7 @@ def _differences(one: Any, other: Any, path: Path) -> Iterator[Path]:
         for inner, counterpart in zip(one, other, strict=True):
             yield from _differences(inner, counterpart, (*path, "*"))
     else:
-        yield path
+        yield path, is_unset(one) or is_unset(other)
 
 
 def plain(value: Any, depth: int = _DEPTH_MAX) -> Any:  # noqa: PLR0911  # one for each kind of value
@@ -171,7 +204,7 @@ def _fields_of(value: Any) -> Any:
 def is_masked(args: Mapping[str, Any]) -> bool:
     """Whether recorded arguments hide a value, so that different requests may look the same."""
     text = repr(args)
-    return any(mark in text for mark in (_VARIES, _TIME, REDACTED, " object>"))
+    return any(mark in text for mark in (VARIES, _TIME, REDACTED, " object>"))
 
 
 def is_mock(value: object) -> bool:

@@ -8,6 +8,7 @@ from typing import Any, Final, Literal
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.databases.backend import Backend, RowChange
 from sagaproof._intercept.databases.declaration import DatabaseSpec, Row
+from sagaproof._intercept.databases.masked_columns import MaskedColumns, Side
 from sagaproof._model.changes import field_changes, is_gone
 from sagaproof._model.diff import changed_fields, failure_statuses
 from sagaproof._model.effect import Change, Record
@@ -41,6 +42,7 @@ class Database(System):
         self.write_statements = 0
         """How many statements of the saga have written to business tables, even if they changed no row."""
         self.normalizer = Normalizer()
+        self._masked_columns = MaskedColumns()
         self._conversations: set[str] = set()
         commit = database_commit(spec.name)
         self._declared = {COMMIT: Declared(commit, dict, "", 200, {}, frozenset(), takes_if_match=False)}
@@ -86,6 +88,7 @@ class Database(System):
         """Forget the ids of the previous run. Its rows were restored when it ended."""
         super().reset()
         self.normalizer.reset()
+        self._masked_columns.reset()
         self.before_run()
 
     def handle(self, delivery: Delivery) -> Handled:
@@ -136,15 +139,19 @@ class Database(System):
     def _change(self, row: RowChange) -> Change:
         source = f"{self.name}.{row.table}"
         key = self.normalizer.identifier(source, "key", ",".join(map(str, row.key)))
-        before, after = (one and self._record(row.table, one) for one in (row.before, row.after))
+        if self.normalizer.is_sampling and row.before and row.after:
+            self._masked_columns.learn(row.table, row.before, row.after)
+        before = row.before and self._record(row.table, key, row.before, "before")
+        after = row.after and self._record(row.table, key, row.after, "updated" if row.before else "added")
         return Change(row.table, key, before, after)
 
-    def _record(self, table: str, row: Row) -> Record:
-        # Times are masked first. A column that counts as varying would hide whether it is set.
+    def _record(self, table: str, key: str, row: Row, side: Side) -> Record:
+        # Times are masked first, so that the rest of a text with a time in it is still compared.
         values = {
             name: masked_times(value) if isinstance(value, str) else value for name, value in row.items()
         }
-        record = self.normalizer.arguments(f"{self.name}.{table}", values, forward=True)
+        masked = self.normalizer.row(f"{self.name}.{table}", values)
+        record = self._masked_columns.named(table, key, row, masked, self.normalizer, side=side)
         return {**record, _CANCELLED: True} if self.spec.is_cancelled(table, row) else record
 
     def _reverted(self, changes: Sequence[Change], gate: Gate) -> int | None:
