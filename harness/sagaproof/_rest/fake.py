@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from sagaproof._model.effect import Record
 from sagaproof._model.operation import Operation
-from sagaproof._rest.objects import CREATED_AT, as_uuid, seeds, selected
+from sagaproof._rest.objects import CREATED_AT, as_uuid, seed_id_of, seeds, selected
 from sagaproof._rest.operations import is_recorded, operations_for
 from sagaproof._rest.routes import Kind, Route, collection_of
 from sagaproof._words import is_plural, is_undo, words_of
@@ -17,9 +18,11 @@ from sagaproof._world.delivery import Delivery, Handled
 from sagaproof._world.operation import Declared, Refusal
 from sagaproof._world.system import System
 from sagaproof._world.table import Table
+from sagaproof.errors import UsageError
 
 _FIRST_ID: Final = 90_000
 _NAMED_STATE: Final = re.compile(r"/\{id\}/(\w+)/(\w+)$")
+_OTHER_WRITES: Final = {"create": Kind.CREATE, "update": Kind.UPDATE, "delete": Kind.DELETE}
 OWN_FIELDS: Final = frozenset({"_collection", "_parents", "_state"})
 _SINGLETON: Final = "self"
 """The id of an object that is alone at its address, such as `/settings/vacation`."""
@@ -89,6 +92,30 @@ class RestFake(System):
         if delivery.operation not in self._declared:
             self.declare(delivery.request.order)
         return super().handle(delivery)._replace(wire=delivery.request)
+
+    def write_as_other(self, operation: str, args: Mapping[str, Any], where: str) -> None:
+        """Apply an operation such as `update_ticket` for another client, which may be before any request."""
+        verb, _, noun = operation.partition("_")
+        kind = _OTHER_WRITES.get(verb)
+        if kind is None or not noun:
+            raise UsageError(
+                f"another writer calls '{self.name}.{operation}', but on a rest() service it can only "
+                "create, update or delete an object",
+                where=where,
+                advice=f'Write OtherWrite("{self.name}.update_NOUN", {{"id": ..., FIELD: ...}}), with the '
+                "singular of the collection as NOUN and the fields that the action would set.",
+            )
+        if kind is not Kind.CREATE and args.get("id") is None:
+            raise UsageError(
+                f"another writer calls '{self.name}.{operation}' with {dict(args)!r}, which names no object",
+                where=where,
+                advice='Add its "id" to the arguments, as in {"id": "101"}.',
+            )
+        object_id = "" if kind is Kind.CREATE else seed_id_of(str(args["id"]))
+        route = Route(kind, noun, object_id, (), "", "")
+        self._addressed.add(route.collection)
+        with suppress(Refusal):
+            self._write(Order(route, args))
 
     def interpreted(self, route: Route, fields: Mapping[str, Any]) -> Route:
         """Return what a request means, given its fields and the objects that exist."""

@@ -7,6 +7,8 @@ from typing import Any
 
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.script import OtherWrite
+from sagaproof._rest.fake import RestFake
+from sagaproof._wire.observed import ObservedSystem
 from sagaproof._world.delivery import Delivery
 from sagaproof.errors import UsageError, suggest
 
@@ -18,8 +20,17 @@ def apply_concurrent_write(world: WorldHandle, write: OtherWrite, turn: int) -> 
     """
     state, actor = world.state, world.gate.actor
     actor.process.raise_if_dead()
-    if write.operation in state.operations:
-        name, _, operation = write.operation.partition(".")
+    name, _, operation = write.operation.partition(".")
+    system, where = state.systems.get(name), f"turn {turn}"
+    if isinstance(system, RestFake) and not hasattr(system, operation.partition(".")[0]):
+        system.write_as_other(operation, write.args, where)
+    elif isinstance(system, ObservedSystem) and write.operation in state.operations:
+        raise UsageError(
+            f"another writer calls {write.operation!r}, but the state of an observed service is in your mock",
+            where=where,
+            advice="Let the mock make the change itself, or declare the service with rest().",
+        )
+    elif write.operation in state.operations:
         handled = state.systems[name].handle(Delivery(operation, dict(write.args)))
         for change in handled.changes:
             state.systems[name].on_outside_write(change)
