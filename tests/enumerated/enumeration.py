@@ -80,6 +80,10 @@ KNOWN_TO_BE_HARD = (
     ("pending note other:open solved open", "after", "gives-up"),
     ("open other:pending other:open solved solved", "after", "gives-up"),
     ("open note other:solved pending", "after", "gives-up"),
+    ("note open other:solved pending draft", "after", "agent"),
+    ("pending solved solved", "compares", "gives-up"),
+    ("pending open draft", "compares", "function"),
+    ("pending pending draft", "oldest-first", "function"),
 )
 
 

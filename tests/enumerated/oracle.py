@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import cache
 from itertools import combinations
 
-from tests.enumerated.sagas import INITIAL_STATUS
+from tests.enumerated.sagas import INITIAL_STATUS, PIVOT, STATUSES
 from tests.enumerated.simulation import LOST, REFUSED, Simulation
 
 MISSING = "missing-compensation"
@@ -29,7 +29,7 @@ class Verdict:
     """The ids that may come first. With `PASS` beside an id, the manual supports both answers."""
 
     allowed: frozenset
-    lacks_evidence: bool = False  # a database shows no write that changes nothing, and here that matters
+    differs_for_rows: bool = False  # the manual judges a database otherwise than a service here
 
     @property
     def is_buggy(self):
@@ -50,7 +50,20 @@ def verdict_of(steps, style, gives_up, traits):
     # A commit that changes no row is no call, so a database may be judged with or without it.
     views = (every_call, changes_only) if traits.has_rows else (every_call,)
     answers = [frozenset(first_problems(list(findings_from({}, view)))) for view in views]
-    return Verdict(frozenset().union(*answers), lacks_evidence=answers[0] != answers[-1])
+    allowed, differs_for_rows = frozenset().union(*answers), answers[0] != answers[-1]
+    if traits.has_rows and steps[-1] == PIVOT:
+        # Rows that are complete may stay if only the mail about them fails.
+        allowed, differs_for_rows = allowed | {PASS}, True
+    if sets_back_after_pivot(steps):
+        # On a service, such a status is a lock that a function has to release. A row may be a pending one.
+        allowed, differs_for_rows = allowed | {MISSING}, traits.has_rows
+    return Verdict(allowed, differs_for_rows)
+
+
+def sets_back_after_pivot(steps):
+    at = steps.index(PIVOT) if PIVOT in steps else len(steps)
+    earlier = [INITIAL_STATUS, *(step for step in steps[:at] if step in STATUSES)]
+    return any(step in earlier and step != earlier[-1] for step in steps[at:])
 
 
 def first_problems(findings):

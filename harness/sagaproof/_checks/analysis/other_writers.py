@@ -48,10 +48,11 @@ def overwrites(history: History) -> Iterator[Overwrite]:
         for theirs, ours in combinations(writes, 2):
             if theirs.effect is not None or ours.effect is None or ours.effect.environment:
                 continue
-            value = theirs.change.after
-            if ours.change.before != value or writes[-1].change.after == value:
+            value, undo = theirs.change.after, history.calls[ours.effect.call]
+            # A restore sets its value whatever it finds. Another undo may only subtract from a balance.
+            if writes[-1].change.after == value or (ours.change.before != value and not undo.sets_fields):
                 continue
-            binding = history.calls[ours.effect.call].undoes
+            binding = undo.undoes
             step = None if binding is None or binding.call is None else history.calls[binding.call]
             if step is not None and step.started < theirs.position:
                 yield Overwrite(step, ours.effect, ours.change)

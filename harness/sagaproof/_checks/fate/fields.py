@@ -65,12 +65,12 @@ def _of_value(history: History, field: Field) -> FieldReason | None:
         return FieldReason(Reason.UNDO_FAILED, last)
     values = [write.change.before for write in history.field_writes[field]]
     first_restore = next((call for call, change in reactions if is_back(values[0], change.after)), None)
-    if first_restore is last:
+    if not last.is_mark and not last.effects and wanted.before != wanted.after:
         return FieldReason(Reason.UNDO_INCOMPLETE, last)  # the service has ignored it
-    if first_restore is not None and wanted.after in values:
+    if first_restore is not None and first_restore is not last and wanted.after in values:
         return FieldReason(Reason.RESTORED_TOO_EARLY, first_restore)
     # A restore that has worked leaves only steps that the saga has not got to.
-    return FieldReason(Reason.UNDO_INEFFECTIVE, last) if last.is_mark or not last.effects else None
+    return FieldReason(Reason.UNDO_INEFFECTIVE, last) if last.is_mark else None
 
 
 def _of_counter(history: History, field: Field) -> FieldReason | None:

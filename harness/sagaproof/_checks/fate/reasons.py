@@ -57,7 +57,7 @@ def why_step_remains(history: History, effect: Effect, *, is_temporary: bool, ha
 def _why_not_compensated(history: History, effect: Effect, *, has_row: bool) -> Why:
     """Explain an effect that the saga knew of, and should have compensated."""
     call = history.calls[effect.call]
-    reacted = _reacted(history, effect) or _failed_look_up(history, effect)
+    reacted = _failed_look_up(history, effect) or _reacted(history, effect)
     if reacted is not None and reacted.reason is Reason.UNDO_FAILED:
         return reacted
     # If the saga has written to the field after a failed compensation, that failure has not stopped it.
@@ -83,14 +83,24 @@ def _reacted(history: History, effect: Effect) -> Why | None:
 
 def _failed_look_up(history: History, effect: Effect) -> Why | None:
     """Return the failed read with which a compensation begins, such as one to check the current status."""
-    gave_up_at = next((at for at, event in enumerate(history.events) if isinstance(event, GaveUp)), None)
-    failed = _failed_calls(history)
-    for read in failed:
-        is_in_rollback = read is not failed[0] or (gave_up_at is not None and gave_up_at < read.started)
-        if read.operation.writes or read.operation.system != effect.system or not is_in_rollback:
+    failures = [
+        (one, call) for call in history.calls for one in call.arrivals if one.told and not one.told.ok
+    ]
+    gave_up_at = [at for at, event in enumerate(history.events) if isinstance(event, GaveUp)]
+    for attempt, read in failures:
+        if read.operation.writes or read.operation.system != effect.system:
             continue
-        if read.started > history.applied_at[effect.id] and mentions(words_of(read.first.args), effect.ref):
-            return Why(Reason.UNDO_FAILED, read, failed_at(read))
+        # A read that has failed as a step is sent again by a retry loop, or by other code for the rollback.
+        place = (attempt.called.site, attempt.called.callers)
+        earlier = [
+            one.position
+            for one, call in failures
+            if not call.ok and (call is not read or (one.called.site, one.called.callers) != place)
+        ]
+        is_in_rollback = any(at < attempt.position for at in (*earlier, *gave_up_at))
+        is_later = attempt.position > history.applied_at[effect.id]
+        if is_in_rollback and is_later and mentions(words_of(read.first.args), effect.ref):
+            return Why(Reason.UNDO_FAILED, read, attempt.told_position)
     return None
 
 

@@ -73,13 +73,16 @@ class Course:
         began = self.stretch_at(position).began
         return any(began <= failure < position for failure in self._failures)
 
-    def takes_due(self, write: WriteAttempt, restored: list[FieldChange]) -> bool:
-        """Return whether the fault-free run makes a write that is still to come here, and tick it off."""
+    def takes_due(self, write: WriteAttempt, decisive: Iterable[FieldChange]) -> bool:
+        """Return whether the fault-free run makes a write that is still to come here, and tick it off.
+
+        Of a commit, only the `decisive` changes are compared. The text of an error may well differ.
+        """
         due = self.stretch_at(write.position).due
-        names = self._names(write.operation, write.called.args, restored)
-        if due is None or not all(due[name] > 0 for name in names):
+        operation, args = write.operation, write.called.args
+        if due is None or not all(due[name] > 0 for name in self._names(operation, args, decisive)):
             return False
-        due.subtract(names)
+        due.subtract(self._names(operation, args, write.sets))
         return True
 
     def may_set_back(self, position: int) -> bool:
@@ -108,7 +111,6 @@ class Course:
     def _names(self, operation: Operation, args: Record, sets: Iterable[FieldChange]) -> list[Hashable]:
         """Describe a write without the ids and times that differ between runs."""
         if operation.is_commit:
-            # A commit has no request. Its other fields, such as the text of an error, may well differ.
             return [self._masked((one.field, one.after)) for one in sets]
         if operation.restores is None:  # the arguments of a mock's update depend on its address
             return [self._masked([(one.field, one.after) for one in sets])]

@@ -131,7 +131,7 @@ class _Judge:
         changed = {change.field for change in write.sets if change.before != change.after}
         stretch = course.stretch_at(position)
         is_rolling_back = any((stretch, change.field) in self._rolled_back for change in write.sets)
-        if not is_rolling_back and course.takes_due(write, list(write.sets)):
+        if not is_rolling_back and course.takes_due(write, write.sets):
             is_step = True
         elif matches:
             is_step = course.may_set_back(position)
