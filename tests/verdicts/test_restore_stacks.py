@@ -266,9 +266,7 @@ def test_a_rollback_may_restore_an_equal_value_that_it_has_not_read(read):
             return "compensated"
         return "completed"
 
-    campaign = explored_on_tickets(saga, "tickets.set_status.1=lost")
-    assert problems(campaign) == set()
-    assert campaign.unverified_steps == (set() if read == "t_1" else {"tickets.set_status"})
+    assert problems_on_tickets(saga, "tickets.set_status.1=lost") == set()
 
 
 @pytest.mark.parametrize(

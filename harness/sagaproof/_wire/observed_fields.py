@@ -36,6 +36,8 @@ class KnownFields:
         """The key of each row, by the operation that updates it and the id of its object."""
         self._values: dict[Field, list[object]] = {}
         """All values that each field has had since its first update, oldest first."""
+        self._options: set[Field] = set()
+        """The arguments of updates that are taken to be no fields."""
 
     def note_response(
         self, request: Request, fields: Mapping[str, Any], response: Response, *, is_write: bool
@@ -59,16 +61,23 @@ class KnownFields:
             values.pop(parameter, None)
         key = self._key(operation, object_id)
         path = request.target.path if request.target.method else ""
-        changes = []
         # A request without a value, such as `POST /servers/7/toggle`, still changes something.
-        for field_name, value in (values or {"": operation}).items():
-            field = Field(self._system, OBJECTS, key, (field_name or "state",))
-            if field not in self._values:
-                is_comparable = field_name and not is_masked({"": value})
-                first = self._shown(object_id, field_name, path, normalizer) if is_comparable else UNKNOWN
-                self._values[field] = [first]
-            changes.append(FieldChange(field, self._values[field][-1], self._as_known(field, value)))
-        return tuple(changes)
+        wanted = {Field(self._system, OBJECTS, key, (name,)): one for name, one in values.items()}
+        wanted = wanted or {Field(self._system, OBJECTS, key, (operation,)): True}
+        new = [field for field in wanted if field not in self._values]
+        for field in new:
+            is_comparable = values and not is_masked({"": wanted[field]})
+            self._values[field] = [
+                self._shown(object_id, field.name, path, normalizer) if is_comparable else UNKNOWN
+            ]
+        changes = [
+            FieldChange(field, self._values[field][-1], self._as_known(field, wanted[field]))
+            for field in wanted
+        ]
+        # In `update(status="pending", reason="late")`, a response has shown the status and no reason.
+        if any(one.before != one.after and self._values[one.field][0] != UNKNOWN for one in changes):
+            self._options.update(field for field in new if self._values[field][0] == UNKNOWN)
+        return tuple(change for change in changes if change.field not in self._options) or tuple(changes)
 
     def apply(self, requested: tuple[FieldChange, ...]) -> Change | None:
         """Apply an update, and return the change of its row. Other updates may have overtaken it."""

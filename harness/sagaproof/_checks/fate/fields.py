@@ -67,10 +67,12 @@ def _of_value(history: History, field: Field) -> FieldReason | None:
     first_restore = next((call for call, change in reactions if is_back(values[0], change.after)), None)
     if not last.is_mark and not last.effects and wanted.before != wanted.after:
         return FieldReason(Reason.UNDO_INCOMPLETE, last)  # the service has ignored it
-    if first_restore is not None and first_restore is not last and wanted.after in values:
+    was_there = any(is_back(value, wanted.after) for value in values)
+    if first_restore is not None and first_restore is not last and was_there:
         return FieldReason(Reason.RESTORED_TOO_EARLY, first_restore)
     # A restore that has worked leaves only steps that the saga has not got to.
-    return FieldReason(Reason.UNDO_INEFFECTIVE, last) if last.is_mark else None
+    is_wrong = last.is_mark or (bool(last.effects) and not was_there)
+    return FieldReason(Reason.UNDO_INEFFECTIVE, last) if is_wrong else None
 
 
 def _of_counter(history: History, field: Field) -> FieldReason | None:
@@ -81,29 +83,35 @@ def _of_counter(history: History, field: Field) -> FieldReason | None:
         if write.effect is not None:
             call = history.calls[write.effect.call]
             (steps if _is_step(history, call) else reactions).append((call, amount_of(write.change)))
-    if not steps:
-        return FieldReason(Reason.UNDO_MISDIRECTED, reactions[-1][0])
     if not reactions:
         return _given_to_another(history, field, [amount for _, amount in steps])
     last = reactions[-1][0]
     taken = sum(amount for _, amount in steps)
     left = taken + sum(amount for _, amount in reactions)
-    if taken * left <= 0:
-        failed = (call for call in history.calls if _is_step(history, call) and not call.effects)
-        refused = [
-            amount_of(change) for call in failed for change in call.first.sets if change.field == field
-        ]
-        return FieldReason(Reason.UNDO_MISDIRECTED if -left in refused else Reason.UNDO_EXCESSIVE, last)
-    is_exact = all(any(isclose(-back, amount) for _, amount in steps) for _, back in reactions)
-    return None if is_exact else FieldReason(Reason.UNDO_INCOMPLETE, last)
+    if taken * left > 0:
+        is_exact = all(any(isclose(-back, amount) for _, amount in steps) for _, back in reactions)
+        return None if is_exact else FieldReason(Reason.UNDO_INCOMPLETE, last)
+    # Too much has come back, or the handler counts something of its own, as with `failures = failures + 1`.
+    for call in history.calls:
+        for change in call.first.sets if _is_step(history, call) else ():
+            is_not_taken = change.field != field or not call.effects
+            if change.field.column == field.column and is_not_taken and isclose(amount_of(change), -left):
+                return FieldReason(Reason.UNDO_MISDIRECTED, last)
+    return FieldReason(Reason.UNDO_EXCESSIVE, last) if steps else None
 
 
 def _given_to_another(history: History, field: Field, amounts: list[float]) -> FieldReason | None:
     for call in history.calls:
         for change in () if _is_step(history, call) else call.first.sets:
-            if change.field.column == field.column and -amount_of(change) in amounts:
+            is_same_amount = change.field.column == field.column and -amount_of(change) in amounts
+            if is_same_amount and _has_no_step(history, change.field):
                 return FieldReason(Reason.UNDO_INEFFECTIVE, call)
     return None
+
+
+def _has_no_step(history: History, field: Field) -> bool:
+    steps = (call for call in history.calls if _is_step(history, call))
+    return all(change.field != field for step in steps for change in step.first.sets)
 
 
 def final_value_text(history: History, write: Call, effect: Effect) -> str:

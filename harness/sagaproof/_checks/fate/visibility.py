@@ -76,7 +76,11 @@ class Evidence:
         history = self._history
         if why.reason is not Reason.UNDO_FAILED:
             return history.claim is Claim.RAISED
-        undos = {why.cause.index, *(undo.index for undo in undos_for(history, effect))}
+        # If the step `status=open` fails and then an equal restore, the step's error does not report that.
+        earlier = (
+            undo for undo in undos_for(history, effect) if not (undo.sets_fields and history.is_routine(undo))
+        )
+        undos = {why.cause.index, *(undo.index for undo in earlier)}
         # The chain of exceptions must have the compensation's own error, or a message about it.
         for link in history.ending.errors:
             if link.call in undos:

@@ -31,8 +31,7 @@ def with_assumed_values(history: History, judgement: Judgement) -> History:
     steps = [
         write for write in writes if judgement.roles[write.call].kind in {WriteKind.STEP, WriteKind.RELEASE}
     ]
-    marks = [write for write in writes if judgement.roles[write.call].kind is WriteKind.MARK]
-    candidates = [mark for mark in marks if not any(map(names_failure, mark.sets))]
+    candidates = [write for write in writes if _may_restore_unknown(write, judgement, unknown)]
     assumed = {}
     for field in unknown:
         restore = _restore_of(field, steps, candidates)
@@ -44,6 +43,14 @@ def with_assumed_values(history: History, judgement: Judgement) -> History:
     filled = history.bare()
     filled.events = [_filled(event, assumed) for event in history.events]
     return filled
+
+
+def _may_restore_unknown(write: WriteAttempt, judgement: Judgement, unknown: frozenset[Field]) -> bool:
+    """Return whether a reaction may have a first value, and not only one that an earlier step has set."""
+    kind = judgement.roles[write.call].kind
+    if kind is WriteKind.MARK:
+        return not any(map(names_failure, write.sets))
+    return kind is not WriteKind.STEP and not _values(write).keys() <= unknown
 
 
 def _restore_of(

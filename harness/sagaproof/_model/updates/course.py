@@ -25,7 +25,7 @@ from sagaproof._model.masking import mask
 from sagaproof._model.operation import Operation
 from sagaproof._model.point import Phase
 from sagaproof._model.timestamps import without_timestamps
-from sagaproof._model.updates.writes import WriteAttempt
+from sagaproof._model.updates.writes import WriteAttempt, request_of
 
 _BOUNDS: Final = frozenset({ToolRequested, ToolReturned, Died, Restarted, Redelivered})
 
@@ -112,9 +112,7 @@ class Course:
         """Describe a write without the ids and times that differ between runs."""
         if operation.is_commit:
             return [self._masked((one.field, one.after)) for one in sets]
-        if operation.restores is None:  # the arguments of a mock's update depend on its address
-            return [self._masked([(one.field, one.after) for one in sets])]
-        return [self._masked((operation.full, args))]
+        return [self._masked(request_of(operation, args))]
 
     def _masked(self, value: object) -> Hashable:
         return without_timestamps(mask(value, self._created))

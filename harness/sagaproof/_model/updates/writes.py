@@ -151,16 +151,20 @@ class Retries:
         """Return the failed attempt with the same request, if no other write to its fields came between."""
         latest = {self._latest.get(place) for place in places}
         failed = latest.pop()
-        if latest or failed is None or failed.has_succeeded or _request(failed) != _request(write):
+        if latest or failed is None or failed.has_succeeded:
             return None
-        if failed.called.key != write.called.key and (may_restore or self._overlap(failed, write)):
+        if request_of(failed.operation, failed.called.args) != request_of(write.operation, write.called.args):
             return None
-        if GaveUp in map(type, self._history.events[failed.position : write.position]):
-            return None
-        # status=open -> timeout; status=open -> ok; raises the timeout. To this saga, the step has failed.
-        if may_restore and write.has_succeeded and self._ends_saga(failed, write):
-            return None
-        return failed
+        return None if self._is_another_call(failed, write, may_restore=may_restore) else failed
+
+    def _is_another_call(self, failed: WriteAttempt, again: WriteAttempt, *, may_restore: bool) -> bool:
+        if GaveUp in map(type, self._history.events[failed.position : again.position]):
+            return True
+        # status=open with the key `step-2` fails, and status=open with the key `undo-1` follows.
+        if failed.called.key != again.called.key and (may_restore or self._overlap(failed, again)):
+            return True
+        # status=open times out, status=open succeeds, and the saga raises the timeout all the same.
+        return may_restore and again.has_succeeded and self._ends_saga(failed, again)
 
     def _overlap(self, first: WriteAttempt, second: WriteAttempt) -> bool:
         """Return whether an attempt was still under way, as that of an equal tool call in one turn is."""
@@ -179,7 +183,9 @@ class Retries:
         return not has_other_failure and GaveUp not in map(type, later)
 
 
-def _request(write: WriteAttempt) -> object:
-    if write.called.sets:  # the arguments of a mock's update depend on its address
-        return write.operation.full, [(one.field, one.after) for one in write.sets]
-    return write.operation.full, without_timestamps(write.called.args)
+def request_of(operation: Operation, args: Record) -> object:
+    """Return a request without its timestamps, and without what the address of a mock's update adds to it."""
+    if operation.restores is None:
+        named = (one for one in args.items() if one[0] != operation.ref)
+        args = {name: str(value) if isinstance(value, int) else value for name, value in named}
+    return operation.full, without_timestamps(args)
