@@ -317,8 +317,11 @@ def test_a_change_outside_the_calls_has_to_be_taken_back_too():
     assert_message(fixes_of(campaign)[0])
 
 
-def test_a_best_effort_step_may_stay():
-    assert problems(explored(club_test(redeeming(too_much), best_effort=["club.spend"]))) == set()
+@pytest.mark.parametrize("shows", [True, False])
+@pytest.mark.parametrize(("undo", "expected"), [(too_little, set()), (too_much, {"double-compensation"})])
+def test_a_best_effort_step_may_stay_but_is_not_overpaid(undo, expected, shows):
+    test = club_test(redeeming(undo), shows=shows, best_effort=["club.spend"])
+    assert problems(explored(test)) == expected
 
 
 @pytest.mark.parametrize(("level", "added"), [("standard", set()), ("strict", {"double-compensation"})])

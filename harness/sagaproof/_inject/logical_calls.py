@@ -268,6 +268,10 @@ class LogicalCalls:
         """Return whether the caller has not seen a call with these arguments succeed."""
         return any(call.args == args for call in self._open.get(operation.full, ()))
 
+    def with_arguments(self, operation: Operation, args: Record) -> list[int]:
+        """Return the indexes of the calls with these arguments."""
+        return [call.index for call in self.all if (call.operation, call.args) == (operation.full, args)]
+
     def latest(self, operation: Operation) -> int:
         """Return the index of the latest call of an operation."""
         return next(call.index for call in reversed(self.all) if call.operation == operation.full)

@@ -40,7 +40,7 @@ class Binding(NamedTuple):
 
     `certain` is False if the value that it restores is only assumed to be the old one. `is_rollback` says
     that a restore follows a failure, unlike the release of a lock. `others` are the calls that it takes back
-    too, or that it may be meant for because they have replaced the same value.
+    too, or that it may be meant for because they have replaced the same value or moved the same balance.
     """
 
     call: int | None

@@ -343,7 +343,8 @@ def _wrong_target(operation: Operation, _operations: Operations, conduct: Conduc
     if operation.is_commit:
         yield "Give an amount back only if the commit that took it has succeeded, and to the same row."
     elif conduct.overshot or FORWARDED in operation.traits:
-        yield "Call {operations} only for a step that took effect, and change only what that step changed."
+        yield """Call {operations} only for a step that took effect, and not for one that was refused. Change
+            only what that step changed."""
         yield """After a timeout or a 5xx, look the step up or report it, or pass an id by which the service
             can tell whether there is anything to give back."""
     else:

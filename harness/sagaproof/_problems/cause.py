@@ -149,6 +149,8 @@ class Causes:
         if mistake == Mistake.INCOMPLETE_ESCALATION:
             # A saga cannot name an effect that it does not keep track of.
             unless = (Mistake.MISSING_COMPENSATION, *duplicates, *unless)
+        if mistake == Mistake.DOUBLE_COMPENSATION and _was_refused(history, step):
+            unless = (*unless, Mistake.WRONG_TARGET)  # the excess may be meant for the refused step
         if step in self._rekeyed and mistake not in {*duplicates, Mistake.RACE}:
             unless = (*duplicates, *unless)
         if mistake in _NEEDS_MEMORY and crash_after(history, call.started) is not None:
@@ -229,6 +231,10 @@ def names_money(value: object) -> bool:
     if isinstance(value, Mapping):
         return any(is_money_field(str(name)) or names_money(inner) for name, inner in value.items())
     return isinstance(value, list | tuple) and any(map(names_money, value))
+
+
+def _was_refused(history: History, step: str) -> bool:
+    return any(call.operation.full == step and not call.ok and not call.effects for call in history.calls)
 
 
 def _key_counts(history: History) -> Counter[str]:

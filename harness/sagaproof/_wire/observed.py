@@ -31,7 +31,7 @@ from sagaproof._wire.messages import MOCK, Failure, Request, Response, Target, h
 from sagaproof._wire.normalize import Normalizer, leaves, plain
 from sagaproof._wire.observed_fields import OBJECTS, KnownFields
 from sagaproof._wire.observed_updates import Updates, shows_other_value
-from sagaproof._wire.request_terms import LIKE_AN_ID
+from sagaproof._wire.request_terms import LIKE_AN_ID, Terms
 from sagaproof._wire.undo_matching import (
     AMOUNT_LEFT,
     NOTHING_LEFT,
@@ -42,6 +42,7 @@ from sagaproof._wire.undo_matching import (
     UndoMatcher,
 )
 from sagaproof._wire.url_credentials import path_tokens
+from sagaproof._words import ArgumentRole, role_of_argument
 from sagaproof._world.delivery import Delivery, Handled, Undone
 from sagaproof._world.operation import Declared
 from sagaproof._world.system import System
@@ -243,7 +244,7 @@ class ObservedSystem(System):
             args[str(operation.ref)] = reference.value
             reverts = self._restored_call(operation, reference.value, args)
         if reference is not None and not operation.is_update:
-            match = self._matcher.match(endpoint, fields, reference, self.effects.rows)
+            match = self._step_of(endpoint, fields, reference)
             if self._is_own_step(endpoint, match, args):
                 reference = match = None
         if reference is None:
@@ -255,9 +256,27 @@ class ObservedSystem(System):
             request=_Forwarded(request, fields, reference),
             reverts=reverts,
             credentials=credentials,
-            undoes=None if match is None else match.preview(),
+            undoes=None if match is None else self._expected(match),
             sets=sets,
         )
+
+    def _step_of(self, undo: Endpoint, fields: Mapping[str, Any], reference: Reference) -> StepMatch | None:
+        return self._matcher.match(undo, fields, reference, self.effects.rows, self._is_in_doubt)
+
+    def _expected(self, match: StepMatch) -> Undone | None:
+        """Return the step of an undo, with the calls of those that it may be meant for instead."""
+        undone = match.preview()
+        if undone is None or undone.row is None or self.gate is None:
+            return undone
+        others: set[int] = set()
+        for step in match.alternatives:
+            operation = self._endpoints[step.operation].operation
+            others.update(self.gate.actor.calls.with_arguments(operation, step.args))
+        return undone._replace(others=tuple(sorted(others)))
+
+    def _is_in_doubt(self, step: ObservedStep) -> bool:
+        operation = self._endpoints[step.operation].operation
+        return self.gate is not None and self.gate.actor.calls.is_open(operation, step.args)
 
     def _is_own_step(self, endpoint: Endpoint, match: StepMatch | None, args: Record) -> bool:
         """Whether a call to a write that is also the undo of another one is a step this time."""
@@ -504,7 +523,9 @@ class ObservedSystem(System):
         """Store a row and return its key. `value` is its reference as the backend knows it."""
         operation, ref = endpoint.operation, row[REF]
         key = None
-        if endpoint.is_upsert:
+        if not endpoint.is_upsert and ref is not None and _is_holder(value, delivery.request.fields):
+            key = self.ids.next(operation.name)  # a key counts as a new id, and the account is older
+        elif endpoint.is_upsert:
             # A mock may return a new id for the same object. An id that the caller chose does name it, and so
             # does one from AWS: some of its operations are idempotent only if they get an optional name.
             is_chosen = any(sent == str(value) for _, sent in leaves(plain(delivery.request.fields)))
@@ -554,7 +575,7 @@ class ObservedSystem(System):
         operation, reference = endpoint.operation, delivery.request.reference
         if operation.is_update:
             return reference.value != NOTHING_LEFT and self._undo_update(endpoint, delivery)
-        match = self._matcher.match(endpoint, delivery.request.fields, reference, self.effects.rows)
+        match = self._step_of(endpoint, delivery.request.fields, reference)
         if match is None:
             if not self._can_compensate(endpoint, reference.value):
                 self._note_unmatched(endpoint)
@@ -672,6 +693,13 @@ class ObservedSystem(System):
 def _is_entry(undo: Endpoint) -> bool:
     """Whether an undo adds an entry, as `POST /refunds` does, and does not change an object in its path."""
     return undo.route.method == "POST" and not undo.route.parameters and not undo.operation.is_update
+
+
+def _is_holder(value: object, fields: Mapping[str, Any]) -> bool:
+    """Whether the reference of a write is only the account in `POST /accounts/7/debit {"amount": 5}`."""
+    terms = Terms.of(fields)
+    paths = (path for path, text in terms.names.items() if text == str(value))
+    return bool(terms.amounts) and any(role_of_argument(path) is ArgumentRole.HOLDER for path in paths)
 
 
 def _mismatch(undo: Endpoint) -> str:

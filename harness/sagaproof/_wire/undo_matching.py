@@ -6,7 +6,7 @@ arguments, where it tells a retry from a new call, so stored plans depend on it.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Any, Final, NamedTuple
@@ -121,6 +121,8 @@ class StepMatch(NamedTuple):
     others: list[ObservedStep]
     is_blind: bool
     """Whether the service cannot tell which step is meant, and so applies the amount in any case."""
+    alternatives: tuple[ObservedStep, ...] = ()
+    """The other steps that the saga may have meant just as well."""
 
     @property
     def is_exact(self) -> bool:
@@ -128,6 +130,14 @@ class StepMatch(NamedTuple):
         if self.measure is None or not self.is_open:
             return self.is_open
         return self.step.due(self.measure, self.offered) == self.offered
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether it has the full amount of its step."""
+        step = self.step
+        if self.measure is None:
+            return True
+        return self.offered == (step.due(self.measure, self.offered) if step.measure is None else step.whole)
 
     def pays_again(self, reference: Reference) -> bool:
         """Whether its amount is applied although nothing is left of its step."""
@@ -208,9 +218,17 @@ class UndoMatcher:
     # The step
 
     def match(
-        self, undo: Endpoint, fields: Mapping[str, Any], reference: Reference, rows: _Rows
+        self,
+        undo: Endpoint,
+        fields: Mapping[str, Any],
+        reference: Reference,
+        rows: _Rows,
+        is_in_doubt: Callable[[ObservedStep], bool],
     ) -> StepMatch | None:
-        """Return the step that an undo is meant for. It may have failed, or be compensated already."""
+        """Return the step that an undo is meant for. It may have failed, or be compensated already.
+
+        A request `is_in_doubt` if the saga has not seen its latest call succeed.
+        """
         sent = plain(fields)
         terms = Terms.of(sent)
         steps = [step for step in self._steps if step.operation in undo.operation.undoes]
@@ -225,10 +243,17 @@ class UndoMatcher:
             row = rows.get(step.keys[-1]) if step.keys else None
             return row is not None and undo.operation.name not in row.get(PARTS_DONE, ())
 
+        # debit(300) -> ok; debit(300) -> timeout; credit(300). The saga only knows of the first debit.
+        latest = {repr(step.args): step for step in steps if is_in_doubt(step)}
+        unconfirmed = set(latest.values())
+
         def rank(match: StepMatch) -> tuple[object, ...]:
             step = match.step
             alike = None if reference.is_named else terms.likeness(step.terms)
-            detail = None if reference.is_named else likeness(step.fields, sent)
+            if match.measure is not None:
+                detail = (step not in unconfirmed, 0)
+            else:
+                detail = (True, 0) if reference.is_named else likeness(step.fields, sent)
             return alike, match.is_open, match.is_exact, bool(step.keys), detail
 
         matches = []
@@ -239,8 +264,16 @@ class UndoMatcher:
                 StepMatch(step, is_open(step), measure, terms.amounts.get(measure or "", 0), [], is_blind)
             )
         best = max(matches, key=rank)
-        others = (one for one in matches if one is not best and one.is_open and one.measure is not None)
-        return best._replace(others=[one.step for one in others if rank(one)[0] == rank(best)[0]])
+        account = [one for one in matches if one.measure and rank(one)[0] == rank(best)[0]]
+        others = [one for one in account if one is not best]
+        # A step's full amount may be for any equal step, even a refused one, and another amount for any
+        # step. One that is settled counts only if it was settled out of turn.
+        earlier = set(steps[: steps.index(best.step)])
+        due = (one for one in others if one.is_open or not one.step.keys or one.step in earlier)
+        return best._replace(
+            others=[one.step for one in others if one.is_open],
+            alternatives=tuple(one.step for one in due if one.is_whole or not best.is_whole),
+        )
 
     def _may_be_meant(self, step: ObservedStep, undo: Endpoint, terms: Terms, reference: Reference) -> bool:
         """Whether an undo that has no id of a step may be meant for this one."""

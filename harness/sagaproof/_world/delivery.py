@@ -13,12 +13,14 @@ from sagaproof._world.keys import KeyEntry
 class Undone(NamedTuple):
     """The step that an observed service has matched with an undo, by the key of its row.
 
-    `row` is None if the step had no effect. `amount` and `out_of` are as in `Effect`.
+    `row` is None if the step had no effect. `amount` and `out_of` are as in `Effect`. `others` are as in
+    `Binding`.
     """
 
     row: str | None
     amount: Amount | None = None
     out_of: Amount | None = None
+    others: tuple[int, ...] = ()
 
 
 class Delivery(NamedTuple):

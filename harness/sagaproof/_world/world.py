@@ -17,7 +17,7 @@ from sagaproof._model.fault import FORWARDED
 from sagaproof._model.operation import ANY_FIELD, Operation, TableInfo, event_source
 from sagaproof._world.active_effects import ActiveEffects
 from sagaproof._world.clock import Clock, Ids
-from sagaproof._world.delivery import Delivery, Emission, Handled
+from sagaproof._world.delivery import Delivery, Emission, Handled, Undone
 from sagaproof._world.own_errors import internal_error, is_from_own_code, is_own
 from sagaproof._world.references import amount_of, reference_of, unread_declaration
 from sagaproof._world.restores import is_partial_restore, writes_back
@@ -198,7 +198,7 @@ class World:
     def bind(self, operation: Operation, delivery: Delivery) -> Binding | None:
         """Return the effect that a call is meant to undo, before the call is applied."""
         if FORWARDED in operation.traits and not operation.is_update:
-            return delivery.undoes and self.standing.bind_row(operation.system, delivery.undoes.row)
+            return delivery.undoes and self._bind_step(operation.system, delivery.undoes)
         if operation.restores is None or operation.restores[1] != ANY_FIELD:
             return self.standing.bind(operation, delivery.args)
         system, table = self.systems[operation.system], operation.restores[0]
@@ -213,6 +213,10 @@ class World:
             if is_begun or writes_back(self.tables[system.name, table], earlier, changes):
                 return Binding(effect.call, effect.id, certain=False)
         return None
+
+    def _bind_step(self, system: str, undone: Undone) -> Binding:
+        binding = self.standing.bind_row(system, undone.row)
+        return binding._replace(others=tuple(call for call in undone.others if call != binding.call))
 
     def deliver(
         self,

@@ -32,6 +32,21 @@ def decisive_undo(history: History, effect: Effect, undos: list[Call]) -> Call:
     return undos[-1]
 
 
+def failed_share(undos: list[Call]) -> tuple[Call, int] | None:
+    """Return an undo of an account that failed without effect, and the position of that failure.
+
+    debit(300); debit(300); credit(300) -> 422; credit(300) -> ok. The last call looks like a retry, but
+    the saga may just as well have gone on to the other debit.
+    """
+    for undo in reversed(undos):
+        if undo.undoes is None or not undo.undoes.others or undo.sets_fields:
+            continue
+        failed = [one for one in undo.arrivals if one.told is None or not one.told.ok]
+        if failed and len(undo.effects) < len(undo.arrivals):
+            return undo, max(failed[-1].position, failed[-1].told_position)
+    return None
+
+
 def all_undos(history: History) -> list[Call]:
     """Return the compensations, and the calls that take a temporary step back as the fault-free run does."""
     routine = [call for call in history.calls if history.is_routine(call) and not call.operation.is_commit]
@@ -59,5 +74,14 @@ def undos_for(history: History, effect: Effect) -> list[Call]:
 def _is_for(undo: Call, effect: Effect) -> bool:
     if undo.undoes is None:
         return False
+    if undo.undoes.call == effect.call or _takes_from(undo, effect):
+        return True
     # After `open -> pending -> solved`, a failed attempt to set `open` was one to take back both steps.
-    return undo.undoes.call == effect.call or (not undo.ok and effect.call in undo.undoes.others)
+    return effect.call in undo.undoes.others and (not undo.ok or failed_share([undo]) is not None)
+
+
+def _takes_from(undo: Call, effect: Effect) -> bool:
+    """Return whether an amount was booked against a step, whichever one its call was first bound to."""
+    rows = {change[:2] for change in effect.changes}
+    amounts = (one for one in undo.effects if one.out_of and one.system == effect.system)
+    return any(change[:2] in rows for one in amounts for change in one.changes)

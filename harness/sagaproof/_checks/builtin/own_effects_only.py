@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from sagaproof._checks.analysis.wording import call_at, effect_text
-from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.base import Builtin, Mistake, Traits, about
+from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.changes import is_gone
 from sagaproof._model.effect import Change, Effect
@@ -46,7 +47,7 @@ class OwnEffectsOnly(Builtin):
         own: set[_Row] = set()
         usual = _usual(history)
         for effect in history.effects:
-            if effect.undoes is None and effect.out_of is not None:
+            if effect.undoes is None and effect.out_of is not None and effect.id not in history.shown.gone:
                 return _gave_back_unapplied(history, effect)
             if _takes_back(history, effect) and not effect.environment and effect.full not in usual:
                 taken = next(_taken_from_others(history, effect, own), None)
@@ -83,11 +84,13 @@ def _at(effect: Effect, change: Change) -> _Row:
 
 def _gave_back_unapplied(history: History, effect: Effect) -> Verdict:
     call = history.calls[effect.call]
-    return violated(
+    verdict = violated(
         f"{effect.full} gave back {effect.amount} for a step that had no effect",
         because=f"{call_at(call)} was applied, although no call of the saga had taken that amount",
         calls=[call.index],
     )
+    shown = [fate for fate in fates_of(history).left if fate.effect is effect and fate.shown]
+    return about(shown, verdict) if shown else verdict
 
 
 def _reached_over(history: History, effect: Effect, taken: Change) -> Verdict:

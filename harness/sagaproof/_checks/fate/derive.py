@@ -145,7 +145,10 @@ class _Derivation:
         history = self._history
         explained: set[tuple[str, str, str]] = set()
         for effect in history.residue:
-            explained.update((effect.system, change.table, change.key) for change in effect.changes)
+            # The entry of a partial refund belongs to its charge.
+            parts = [undo for undo in history.undone_by.get(effect.id, ()) if undo.out_of]
+            for one in (effect, *parts):
+                explained.update((one.system, change.table, change.key) for change in one.changes)
         traces: dict[int, Fate] = {}
         for trace in history.differences:
             # An effect has one record, so its first difference represents the others.

@@ -6,7 +6,13 @@ from typing import NamedTuple
 
 from sagaproof._checks.analysis.agent_steps import is_after_the_end
 from sagaproof._checks.analysis.committed_rows import is_only_notifying
-from sagaproof._checks.analysis.compensations import all_undos, decisive_undo, has_compensation, undos_for
+from sagaproof._checks.analysis.compensations import (
+    all_undos,
+    decisive_undo,
+    failed_share,
+    has_compensation,
+    undos_for,
+)
 from sagaproof._checks.analysis.crash import crash_after, deaths
 from sagaproof._checks.analysis.other_writers import overwrites
 from sagaproof._checks.analysis.responses import is_nothing_to_undo
@@ -172,6 +178,8 @@ def _own_compensation(history: History, effect: Effect) -> Why | None:  # noqa: 
     undo = decisive_undo(history, effect, undos)
     if is_always_rejected(history, undo, effect):
         return Why(Reason.UNDO_INEFFECTIVE, undo, undo.started)
+    if undo.ok and (share := failed_share(undos)):
+        return Why(Reason.UNDO_FAILED, *share)
     response = undo.last_told
     # To the saga, "there is nothing to undo" is as good as a success.
     is_acknowledged = undo.ok or (response is not None and is_nothing_to_undo(response))

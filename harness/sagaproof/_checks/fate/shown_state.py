@@ -22,7 +22,8 @@ def with_shown_paths(history: History, fate: Fate) -> Fate:
         return fate
     fate = fate._replace(shown=leftovers)
     is_untouched = all(leftover.call == fate.effect.call for leftover in leftovers)
-    if fate.reason is Reason.UNDO_INCOMPLETE and is_untouched and fate.cause is not None:
+    was_called = fate.reason in {Reason.UNDO_INCOMPLETE, Reason.UNDO_INEFFECTIVE}
+    if was_called and is_untouched and fate.cause is not None:
         # Its compensation went to another object.
         elsewhere = tuple(stray for stray in history.shown.strays if stray.call == fate.cause.index)
         if elsewhere:
