@@ -9,11 +9,9 @@ from typing import Any, Final, NamedTuple
 
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
-from sagaproof._model.effect import Change, Record, likeness
+from sagaproof._model.effect import Change, Record
 from sagaproof._model.field_paths import read_path
-from sagaproof._model.masking import mask
 from sagaproof._model.operation import Operation, TableInfo
-from sagaproof._sandbox.call_sites import call_path, caller_places, site_of
 from sagaproof._wire.aws_batches import ACCEPTED_HEADER
 from sagaproof._wire.declarations import ACTIVITY_KEY, Address, ObservedService, Write
 from sagaproof._wire.dialect import json_response
@@ -30,7 +28,7 @@ from sagaproof._wire.endpoints import (
 from sagaproof._wire.messages import MOCK, Failure, Request, Response, Target, header
 from sagaproof._wire.normalize import Normalizer, leaves, plain
 from sagaproof._wire.observed_fields import OBJECTS, KnownFields
-from sagaproof._wire.observed_updates import Updates, shows_other_value
+from sagaproof._wire.observed_updates import UpdateGuess, UpdateRequest
 from sagaproof._wire.request_terms import LIKE_AN_ID, Terms
 from sagaproof._wire.undo_matching import (
     AMOUNT_LEFT,
@@ -40,6 +38,7 @@ from sagaproof._wire.undo_matching import (
     Reference,
     StepMatch,
     UndoMatcher,
+    claimed_row,
 )
 from sagaproof._wire.url_credentials import path_tokens
 from sagaproof._words import ArgumentRole, role_of_argument
@@ -108,12 +107,7 @@ class ObservedSystem(System):
         """The plain methods of an object that have returned an awaitable."""
         self.gate: Gate | None = None
         """The gate of the run whose saga is observed."""
-        self._usual_calls: dict[str, set[object]] = {}
-        """The updates of fault-free runs, with the places from which each is made."""
-        self._updating_steps: dict[object, set[object]] = {}
-        """The updates of this run that were steps, by their exact arguments, with their calling lines."""
-        self._updates: dict[tuple[str, object], Updates] = {}
-        """The updates of this run, by the operation that undoes them and by reference."""
+        self._guess = UpdateGuess()
         self.declare(spec)
         self._references: dict[str, list[Write]] = {}
         """The writes that have each reference, such as the creation of an object and its updates."""
@@ -149,12 +143,11 @@ class ObservedSystem(System):
         self.normalizer.reset()
         self.errors = []
         self._references = {}
-        self._updating_steps = {}
         self._last_responses = {}
         self._undo_results = {}
         self._matcher = UndoMatcher(is_activities=self.spec.is_activities)
         self._steps = []
-        self._updates = {}
+        self._guess.reset()
         self._known_fields = KnownFields(self.name)
         self.gate = None
 
@@ -235,14 +228,13 @@ class ObservedSystem(System):
         forward = not (endpoint.undoes or operation.escalates)
         args = self.normalizer.arguments(operation.full, unkeyed, forward=forward, source=source)
         sets = self._known_fields.requested(endpoint, request, args, self.normalizer)
-        if self._writes_back(endpoint, fields, args):
-            endpoint = self._endpoints[f"undo_{operation.name}"]
-            operation = endpoint.operation
+        endpoint = self._addressed(endpoint, fields, args)
+        operation = endpoint.operation
         reverts = reference = match = None
         if endpoint.undoes:
             reference = self._reference_in(endpoint, fields, args)
             args[str(operation.ref)] = reference.value
-            reverts = self._restored_call(operation, reference.value, args)
+            reverts = None if self.gate is None else self._guess.restored_call(operation, args)
         if reference is not None and not operation.is_update:
             match = self._step_of(endpoint, fields, reference)
             if self._is_own_step(endpoint, match, args):
@@ -259,6 +251,16 @@ class ObservedSystem(System):
             undoes=None if match is None else self._expected(match),
             sets=sets,
         )
+
+    def _addressed(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> Endpoint:
+        """Return the endpoint that gives a call its address. A write that is its own undo has two."""
+        if self.gate is None or endpoint.write is None or endpoint.route not in endpoint.write.undos:
+            return endpoint
+        undo = self._endpoints[f"undo_{endpoint.operation.name}"]
+        request = UpdateRequest(
+            endpoint.operation, undo.operation, args, lambda: self._reference_in(undo, fields, args).value
+        )
+        return undo if self._guess.writes_back(self.gate, request, self._references) else endpoint
 
     def _step_of(self, undo: Endpoint, fields: Mapping[str, Any], reference: Reference) -> StepMatch | None:
         return self._matcher.match(undo, fields, reference, self.effects.rows, self._is_in_doubt)
@@ -298,64 +300,6 @@ class ObservedSystem(System):
             self._usual_steps.add(request)
         return True
 
-    def _writes_back(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> bool:
-        """Whether a call to a write that is its own undo compensates, and is no step."""
-        gate = self.gate
-        if gate is None or endpoint.write is None or endpoint.route not in endpoint.write.undos:
-            return False
-        calls, undo = gate.actor.calls, self._endpoints[f"undo_{endpoint.operation.name}"]
-        name = endpoint.operation.name
-        request = repr((name, mask(args, frozenset(self._references))))
-        lines = caller_places()
-        place = (site_of(lines), call_path())
-        exact = (name, mask(args, frozenset()))
-        has_given_up = calls.has_given_up(gate.world.log)
-        if not gate.plan and not has_given_up:
-            self._usual_calls.setdefault(request, set()).add(place)
-        if request not in self._usual_calls:
-            # The first update of an object makes its id a reference, so a repetition is masked otherwise.
-            if has_given_up or exact not in self._updating_steps:
-                return True
-            is_same_code = lines in self._updating_steps[exact]
-            return self._repetition_restores(gate, endpoint, fields, args, is_same_code=is_same_code)
-        # A step sends the same request. If this one comes from elsewhere, it may restore that step's value.
-        is_rollback = has_given_up or (
-            calls.is_failing(gate.world.log) and place not in self._usual_calls[request]
-        )
-        if not is_rollback or not self._updates or gate.actor.process.restarts:
-            self._updating_steps.setdefault(exact, set()).add(lines)
-            return False
-        return self._updates_of(undo, fields, args).can_restore(_values(undo.operation, args))
-
-    def _repetition_restores(
-        self, gate: Gate, endpoint: Endpoint, fields: Mapping[str, Any], args: Record, *, is_same_code: bool
-    ) -> bool:
-        """Whether a request that equals the first update of its object sets an old value, and is no retry."""
-        calls, undo = gate.actor.calls, self._endpoints[f"undo_{endpoint.operation.name}"]
-        updates, values = self._updates_of(undo, fields, args), _values(undo.operation, args)
-        is_requested_again = bool(calls.requested.current & calls.requested.succeeded)
-        if is_same_code:
-            return not is_requested_again and updates.can_restore(values)
-        if is_requested_again or gate.actor.process.restarts:
-            return updates.can_restore(values) or updates.had_at_first(values)
-        # Other code repeats a step only if it doubts its outcome.
-        if updates.can_restore(values) or not calls.is_open(endpoint.operation, args):
-            return True
-        return not updates.is_known_change
-
-    def _updates_of(self, undo: Endpoint, fields: Mapping[str, Any], args: Record) -> Updates:
-        """Return this run's updates of the object that a request names."""
-        return self._updates.get((undo.operation.name, self._compensated(undo, fields, args)), Updates())
-
-    def _restored_call(self, undo: Operation, ref: str | None, args: Record) -> int | None:
-        """Return which of the updates of an object a compensation is for."""
-        updates = self._updates.get((undo.name, ref))
-        if updates is None or self.gate is None:
-            return None
-        values = _values(undo, args)
-        update = updates.begin_restore(values) or updates.current(values)
-        return None if update is None else update.call
-
     def encode(self, reply: Reply) -> Response:
         """Return the backend's own response, or an injected error as JSON."""
         if isinstance(reply.wire, Response):
@@ -390,10 +334,6 @@ class ObservedSystem(System):
         # Many services scope keys by endpoint, so one key may serve several operations.
         entry = self.keys.get(key, self.clock.now())
         return key if entry is None or entry.operation == operation.name else f"{key} for {operation.name}"
-
-    def _compensated(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> str | None:
-        """Return the reference of the object that an undo names."""
-        return self._reference_in(endpoint, fields, args).value
 
     def _reference_in(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> Reference:
         """Read the reference in an undo: from the field that `by` names, else from any with a known id."""
@@ -536,14 +476,10 @@ class ObservedSystem(System):
         if self.effects.get(key) != row:  # a repeated upsert is no effect
             self.effects.put(key, row)
             if operation.is_update and ref is not None and self.gate is not None:
-                undo = self._endpoints[f"undo_{operation.name}"].operation
-                responses = [plain(response.decoded()) for _, response in self._steps]
                 call = self.gate.actor.calls.latest(operation)
-                if (undo.name, ref) not in self._updates:
-                    is_change = shows_other_value(responses[:-1], value, plain(delivery.request.fields))
-                    self._updates[undo.name, ref] = Updates(is_known_change=is_change)
-                updates = self._updates[undo.name, ref]
-                updates.add(call, _values(undo, delivery.args), row, responses, key)
+                responses = [plain(response.decoded()) for _, response in self._steps]
+                undo = self._endpoints[f"undo_{operation.name}"].operation
+                self._guess.add(undo, call, key, row, responses, sent=(value, plain(delivery.request.fields)))
         return key
 
     def _row_to_replace(self, write: Write, row: Mapping[str, Any], *, is_ref_identity: bool) -> str | None:
@@ -558,17 +494,6 @@ class ObservedSystem(System):
             if other["arguments"] == row["arguments"] and not is_new_object:
                 return key
         return None
-
-    def _restore_earlier(self, endpoint: Endpoint, delivery: Delivery) -> bool:
-        """Apply an undo that leaves another update of its object in place; return whether it is one."""
-        undo = endpoint.operation
-        updates = self._updates.get((undo.name, delivery.args[str(undo.ref)]))
-        row = None if updates is None else updates.restore(_values(undo, delivery.args))
-        if updates is None or row is None:
-            return False
-        if self.effects.get(updates.row_key) != row:
-            self.effects.put(updates.row_key, row)
-        return True
 
     def _compensate(self, endpoint: Endpoint, delivery: Delivery) -> bool:
         """Apply an undo to the rows of its step; return whether it named an object of this run."""
@@ -594,19 +519,13 @@ class ObservedSystem(System):
 
     def _undo_update(self, endpoint: Endpoint, delivery: Delivery) -> bool:
         """Apply the undo of a write that is its own undo; return whether it named an object of this run."""
-        if self._restore_earlier(endpoint, delivery):
-            return True
         operation, ref = endpoint.operation, delivery.request.reference.value
-        keys = [
-            key
-            for key, row in self.effects.rows.items()
-            if row["operation"] in operation.undoes and row[REF] == ref
-            if operation.name not in row.get(PARTS_DONE, ())
-        ]
-        if ref is None:  # only the arguments tell such rows apart
-            keys.sort(key=lambda key: likeness(self.effects[key]["arguments"], delivery.args))
-        if keys:
-            self._take_back_row(endpoint, keys[-1], ref)
+        if (earlier := self._guess.restore(operation, delivery.args)) is not None:
+            key, row = earlier
+            if self.effects.get(key) != row:
+                self.effects.put(key, row)
+        elif (claimed := claimed_row(operation, delivery.args, self.effects.rows)) is not None:
+            self._take_back_row(endpoint, claimed, ref)
         elif not self._can_compensate(endpoint, ref):
             self._note_unmatched(endpoint)
             return False
@@ -704,11 +623,6 @@ def _is_holder(value: object, fields: Mapping[str, Any]) -> bool:
 
 def _mismatch(undo: Endpoint) -> str:
     return f"{undo.route} named an object that no declared write returned; check ref= and by="
-
-
-def _values(undo: Operation, args: Record) -> Record:
-    """Return the arguments of an update without the reference, which `decode` adds to those of its undo."""
-    return {name: value for name, value in args.items() if name != undo.ref}
 
 
 def _listed(value: object) -> str:

@@ -6,12 +6,116 @@ it. It decides no verdict: `_model/updates/judge.py` does that after the run.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from typing import NamedTuple
 
+from sagaproof._inject.gate import Gate
 from sagaproof._model.effect import Record
+from sagaproof._model.masking import mask
 from sagaproof._model.mentions import words_of
+from sagaproof._model.operation import Operation
+from sagaproof._sandbox.call_sites import call_path, caller_places, site_of
 from sagaproof._wire.endpoints import REF
+
+
+class UpdateRequest(NamedTuple):
+    """A call to a write that is its own undo. `reference` reads that of its object, and may raise."""
+
+    step: Operation
+    undo: Operation
+    args: Record
+    reference: Callable[[], str | None]
+
+
+class UpdateGuess:
+    """The guess for one observed service."""
+
+    def __init__(self) -> None:
+        self._usual_calls: dict[str, set[object]] = {}
+        """The updates of fault-free runs, with the places from which each is made."""
+        self._updating_steps: dict[object, set[object]] = {}
+        """The updates of this run that were steps, by their exact arguments, with their calling lines."""
+        self._updates: dict[tuple[str, object], Updates] = {}
+        """The updates of this run, by the operation that undoes them and by reference."""
+
+    def reset(self) -> None:
+        """Forget the previous run."""
+        self._updating_steps = {}
+        self._updates = {}
+
+    def writes_back(self, gate: Gate, sent: UpdateRequest, references: Iterable[str]) -> bool:
+        """Return whether a call compensates, and is no step. `references` are those of this run's writes."""
+        calls, name = gate.actor.calls, sent.step.name
+        request = repr((name, mask(sent.args, frozenset(references))))
+        lines = caller_places()
+        place = (site_of(lines), call_path())
+        exact = (name, mask(sent.args, frozenset()))
+        has_given_up = calls.has_given_up(gate.world.log)
+        if not gate.plan and not has_given_up:
+            self._usual_calls.setdefault(request, set()).add(place)
+        if request not in self._usual_calls:
+            # The first update of an object makes its id a reference, so a repetition is masked otherwise.
+            if has_given_up or exact not in self._updating_steps:
+                return True
+            return self._repetition_restores(gate, sent, is_same_code=lines in self._updating_steps[exact])
+        # A step sends the same request. If this one comes from elsewhere, it may restore that step's value.
+        is_rollback = has_given_up or (
+            calls.is_failing(gate.world.log) and place not in self._usual_calls[request]
+        )
+        if not is_rollback or not self._updates or gate.actor.process.restarts:
+            self._updating_steps.setdefault(exact, set()).add(lines)
+            return False
+        return self._updates_of(sent).can_restore(_values(sent.undo, sent.args))
+
+    def _repetition_restores(self, gate: Gate, sent: UpdateRequest, *, is_same_code: bool) -> bool:
+        """Whether a request that equals the first update of its object sets an old value, and is no retry."""
+        calls = gate.actor.calls
+        updates, values = self._updates_of(sent), _values(sent.undo, sent.args)
+        is_requested_again = bool(calls.requested.current & calls.requested.succeeded)
+        if is_same_code:
+            return not is_requested_again and updates.can_restore(values)
+        if is_requested_again or gate.actor.process.restarts:
+            return updates.can_restore(values) or updates.had_at_first(values)
+        # Other code repeats a step only if it doubts its outcome.
+        if updates.can_restore(values) or not calls.is_open(sent.step, sent.args):
+            return True
+        return not updates.is_known_change
+
+    def _updates_of(self, sent: UpdateRequest) -> Updates:
+        """Return this run's updates of the object that a request names."""
+        return self._updates.get((sent.undo.name, sent.reference()), Updates())
+
+    def restored_call(self, undo: Operation, args: Record) -> int | None:
+        """Return which of the updates of an object a compensation is for."""
+        updates = self._updates.get((undo.name, args[str(undo.ref)]))
+        if updates is None:
+            return None
+        values = _values(undo, args)
+        update = updates.begin_restore(values) or updates.current(values)
+        return None if update is None else update.call
+
+    def add(
+        self,
+        undo: Operation,
+        call: int,
+        key: str,
+        row: Record,
+        responses: list[object],
+        *,
+        sent: tuple[object, object],
+    ) -> None:
+        """Record the row of an update. `sent` has its reference and its fields as the backend knows them."""
+        at = (undo.name, row[REF])
+        if at not in self._updates:
+            self._updates[at] = Updates(is_known_change=shows_other_value(responses[:-1], *sent))
+        self._updates[at].add(call, _values(undo, row["arguments"]), row, responses, key)
+
+    def restore(self, undo: Operation, args: Record) -> tuple[str, Record] | None:
+        """Apply an undo. If it leaves another update of its object in place, return that key and row."""
+        updates = self._updates.get((undo.name, args[str(undo.ref)]))
+        row = None if updates is None else updates.restore(_values(undo, args))
+        return None if updates is None or row is None else (updates.row_key, row)
 
 
 @dataclass(slots=True, eq=False)
@@ -113,6 +217,11 @@ def shows_other_value(responses: list[object], ref: object, sent: object) -> boo
     names = {name for name, _ in shown}
     unseen = _scalar_fields(sent) - shown
     return any(name in names and text != str(ref).lower() for name, text in unseen)
+
+
+def _values(undo: Operation, args: Record) -> Record:
+    """Return the arguments of an update without the reference, which is added to those of its undo."""
+    return {name: value for name, value in args.items() if name != undo.ref}
 
 
 def _objects(value: object) -> Iterator[Record]:

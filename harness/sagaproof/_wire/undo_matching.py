@@ -16,6 +16,7 @@ from sagaproof._model.cached import cached
 from sagaproof._model.effect import Amount, Record, likeness
 from sagaproof._model.matching import without_numbers
 from sagaproof._model.mentions import mentions, words_of
+from sagaproof._model.operation import Operation
 from sagaproof._wire.endpoints import REF, Endpoint
 from sagaproof._wire.messages import Response
 from sagaproof._wire.normalize import leaves, plain
@@ -354,6 +355,19 @@ class UndoMatcher:
         if any(likeness(step, args) > likeness(closest["arguments"], args) for step in requested):
             return NOTHING_LEFT  # it is meant for a step that failed, or that is compensated already
         return None if closest[REF] is None else str(closest[REF])
+
+
+def claimed_row(undo: Operation, args: Record, rows: _Rows) -> str | None:
+    """Return the key of the row to which the recorded reference of an undo points."""
+    ref = args[str(undo.ref)]
+    keys = [
+        key
+        for key, row in rows.items()
+        if row["operation"] in undo.undoes and row[REF] == ref and undo.name not in row.get(PARTS_DONE, ())
+    ]
+    if ref is None:  # only the arguments tell such rows apart
+        keys.sort(key=lambda key: likeness(rows[key]["arguments"], args))
+    return keys[-1] if keys else None
 
 
 def _is_named(step: ObservedStep, reference: Reference, undo: Terms) -> bool:
