@@ -318,6 +318,14 @@ def role_of_argument(path: str) -> ArgumentRole:
     return ArgumentRole.ID if is_identifying_field(name) or is_id(name) else ArgumentRole.OTHER
 
 
+def adds_amount(operation: str, amounts: Iterable[str]) -> bool:
+    """Whether an operation with these amounts adds one to a balance, and does not set a number."""
+    if _has(operation, "set update put patch replace change edit modify save resize scale limit price"):
+        return False
+    verbs = "debit credit charge spend award deposit withdraw incr(ement|ease)? decr(ement|ease)? add deduct"
+    return any(_has(operation, verbs) or _has(name, "amount delta") for name in amounts)
+
+
 def is_time_field(name: str) -> bool:
     """Whether a field is named like a point in time."""
     return _ends_with(name, "at ts time timestamp created updated")

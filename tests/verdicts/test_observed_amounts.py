@@ -5,6 +5,7 @@
 import logging
 from contextlib import suppress
 from decimal import Decimal
+from operator import attrgetter
 from unittest import mock
 
 import httpx
@@ -20,6 +21,7 @@ log.propagate = False
 
 TOO_LITTLE, TOO_MUCH = {"incomplete-compensation"}, {"double-compensation"}
 OTHER_OBJECT, NO_STEP = {"ineffective-compensation"}, {"wrong-compensation-target"}
+POSITION = attrgetter("position")
 
 
 class Bank:
@@ -331,3 +333,91 @@ def test_a_write_that_is_its_own_undo_may_negate_its_amount():
         return problems(explored(test, "stock.ship.1=422"))
 
     assert [verdict(2), verdict(1), verdict(3)] == [set(), TOO_LITTLE, TOO_MUCH]
+
+
+class Wallet:
+    def debit(self, account, amount, kind=None):
+        pass
+
+    def set_amount(self, account, amount, kind=None):
+        pass
+
+    def ship(self):
+        pass
+
+
+def own_undo(steps, undos, plan="wallet.ship.1=422", method="debit"):
+    def saga(wallet):
+        try:
+            for arguments in steps:
+                getattr(wallet, method)("ann", *arguments)
+            wallet.ship()
+        except Exception:
+            for arguments in undos:
+                try:
+                    getattr(wallet, method)("ann", *arguments)
+                except Exception:
+                    log.exception("not given back to ann")
+            raise
+
+    wallet = observed(Wallet, writes=[write(method, undo=method), write("ship")])
+    return explored(explore(saga=saga, systems=[wallet], level="basic")(lambda: saga(Wallet())), plan)
+
+
+@pytest.mark.parametrize(
+    ("steps", "undos", "expected"),
+    [
+        ([300], [-300], set()),
+        ([300], [-100, -200], set()),
+        ([300, 120], [-420], set()),
+        ([300, -120], [120, -300], set()),
+        ([300, -300], [], set()),
+        ([300, -300], [300, -300], set()),
+        ([300], [-250], TOO_LITTLE),
+        ([300], [-300, -300], TOO_MUCH),
+    ],
+)
+def test_a_write_that_is_its_own_undo_and_adds_an_amount_is_a_counter(steps, undos, expected):
+    assert problems(own_undo([(one,) for one in steps], [(one,) for one in undos])) == expected
+
+
+def test_a_counter_is_undone_by_another_sign_or_direction_only():
+    assert problems(own_undo([(300, "out")], [(300, "in")])) == set()
+    assert problems(own_undo([(300, "out")], [(300, "out")])) != set()
+
+
+def test_a_write_that_is_named_like_a_setter_stays_an_update():
+    assert problems(own_undo([(300,)], [(250,)], method="set_amount")) == set()
+
+
+def addresses(campaign):
+    arrivals = sorted((one for call in campaign.replayed.calls for one in call.arrivals), key=POSITION)
+    return [str(arrival.called.point) for arrival in arrivals]
+
+
+def test_the_undo_of_a_counter_keeps_the_address_of_a_restore():
+    campaign = own_undo([(300,)], [(-300,)], "wallet.ship.1=422,wallet.undo_debit.1=422")
+    assert addresses(campaign) == ["wallet.debit.1", "wallet.ship.1", "wallet.undo_debit.1"]
+
+
+@pytest.mark.parametrize("first", [4, 41])
+def test_a_wrong_amount_does_not_change_the_numbers_of_the_undos_after_it(first):
+    plan = "bank.finish.1=422,bank.give.2=lost"
+    campaign = rolled_back(coins(40), coins(first, 40, 40), plan, results=["entry_1"])
+    assert addresses(campaign)[2:] == ["bank.give.1", "bank.give.2", "bank.give.3"]
+
+
+def test_a_refused_undo_may_be_for_either_of_two_equal_steps():
+    steps = [{"account": "ann", "coins": 40, "reason": reason} for reason in ("rent", "food")]
+    assert problems(rolled_back(steps, coins(40, 40), "bank.finish.1=422,bank.give.1=422")) == set()
+
+
+@pytest.mark.parametrize("given", [[40], [10, 30]])
+def test_an_undo_is_for_the_step_that_the_saga_saw_succeed(given):
+    steps = [{"account": "ann", "coins": 40, "reason": reason} for reason in ("rent", "food")]
+    history = rolled_back(steps, coins(*given), "bank.take.2=lost").replayed
+    assert [effect.call for effect in history.residue] == [1]
+
+
+def test_an_amount_that_reaches_into_an_earlier_step_leaves_it_incomplete():
+    assert problems(rolled_back(coins(10, 20), coins(25))) == TOO_LITTLE

@@ -20,7 +20,7 @@ from sagaproof._model.event import (
     ToolRequested,
     ToolReturned,
 )
-from sagaproof._model.operation import EffectClass, Operation
+from sagaproof._model.operation import COUNTER, EffectClass, Operation
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase
 from sagaproof._model.timestamps import Drift, same_request, volatile_fields
@@ -302,7 +302,7 @@ class LogicalCalls:
         logical.saga = self._saga
         if delivery.reverts is not None:
             logical.undoes = Binding(delivery.reverts, None)
-        elif operation.undoes or operation.restores is not None or delivery.target_key is not None:
+        elif operation.undoes or operation.restores or delivery.undoes or delivery.target_key is not None:
             logical.undoes = self._binding(operation, delivery, world)
         if world.standing.had_value(operation, delivery.args):
             logical.may_restore = self.is_failing(world.log)
@@ -356,7 +356,7 @@ class LogicalCalls:
             return False
         if operation.field_to_restore is not None and self._is_replaced(failed, operation):
             return False
-        if not operation.is_update:
+        if not operation.is_update and COUNTER not in operation.traits:
             return True
         if self._is_of_an_equal_request(operation, delivery):
             return False

@@ -22,6 +22,9 @@ ANY_FIELD = "*"
 UPDATE = "update"
 """The trait of an observed write that is its own undo, and of that undo."""
 
+COUNTER = "counter"
+"""The trait that replaces `UPDATE` once a request shows that the write adds an amount."""
+
 MAY_READ = "may-read"
 """The trait of an operation that counts as a write only because of its HTTP method."""
 

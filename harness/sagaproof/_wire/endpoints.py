@@ -4,20 +4,21 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from sagaproof._model.fault import BATCH, FORWARDED, NO_HTTP
 from sagaproof._model.field_paths import read_path
-from sagaproof._model.operation import UPDATE, EffectClass, Operation
+from sagaproof._model.operation import COUNTER, UPDATE, EffectClass, Operation
 from sagaproof._model.redacted_names import redacted_name
 from sagaproof._wire.aws import AwsOperation, aws_operation
 from sagaproof._wire.declarations import ObservedService, Route, Write
 from sagaproof._wire.messages import Response, header
 from sagaproof._wire.normalize import is_mock, leaves, plain, prints_itself
+from sagaproof._wire.request_terms import Terms
 from sagaproof._wire.url_credentials import path_tokens
-from sagaproof._words import is_id_of_result
+from sagaproof._words import adds_amount, is_id_of_result
 from sagaproof._world.keys import LIFETIME_S
 
 READ: Final = "read"
@@ -42,8 +43,11 @@ class Endpoint(NamedTuple):
     aws: AwsOperation
 
 
-def endpoints_of(spec: ObservedService) -> Iterator[Endpoint]:
-    """Yield an endpoint for each route. A write that is its own undo has a second one, after the first."""
+def endpoints_of(spec: ObservedService, counters: Container[Route] = ()) -> Iterator[Endpoint]:
+    """Yield an endpoint for each route. A write that is its own undo has a second one, after the first.
+
+    Such a write is an update, unless it is one of the `counters`.
+    """
     writes = {one.route: one for one in spec.writes}
     names = _operation_names(spec.routes, writes)
     for route, name in names.items():
@@ -51,8 +55,11 @@ def endpoints_of(spec: ObservedService) -> Iterator[Endpoint]:
         undoes = {names[forward.route]: forward for forward in spec.writes if route in forward.undos}
         if name in undoes:
             step = _endpoint(spec, route, name, write, {})
+            added = {UPDATE} if step.is_upsert else set()
+            if route in counters:
+                step, added = step._replace(is_upsert=False), {COUNTER}
             for endpoint in (step, _endpoint(spec, route, f"undo_{name}", None, undoes)):
-                traits = endpoint.operation.traits | ({UPDATE} if step.is_upsert else set())
+                traits = endpoint.operation.traits | added
                 alias_of = step.operation.full if step.is_upsert and endpoint is not step else ""
                 yield endpoint._replace(
                     operation=replace(endpoint.operation, traits=traits, alias_of=alias_of)
@@ -129,6 +136,14 @@ def _is_upsert(write: Write, aws: AwsOperation) -> bool:
     if write.upsert is not None:
         return write.upsert
     return write.route.method in {"PUT", "DELETE"} or write.route in write.undos or aws.is_idempotent
+
+
+def is_counter(endpoint: Endpoint, fields: Mapping[str, Any]) -> bool:
+    """Whether a request to a write that is its own undo adds an amount, as `debit(account, 300)` does."""
+    write, route = endpoint.write, endpoint.route
+    if write is None or write.upsert is not None or route.method not in {"", "POST"}:
+        return False
+    return not endpoint.aws.is_idempotent and adds_amount(route.name, Terms.of(fields).amounts)
 
 
 def read_operation(spec: ObservedService) -> Operation:

@@ -11,9 +11,9 @@ from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
 from sagaproof._model.effect import Change, Record
 from sagaproof._model.field_paths import read_path
-from sagaproof._model.operation import Operation, TableInfo
+from sagaproof._model.operation import COUNTER, Operation, TableInfo
 from sagaproof._wire.aws_batches import ACCEPTED_HEADER
-from sagaproof._wire.declarations import ACTIVITY_KEY, Address, ObservedService, Write
+from sagaproof._wire.declarations import ACTIVITY_KEY, Address, ObservedService, Route, Write
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.endpoints import (
     READ,
@@ -21,6 +21,7 @@ from sagaproof._wire.endpoints import (
     Endpoint,
     endpoints_of,
     first_link,
+    is_counter,
     link_of,
     read_operation,
     reference_of,
@@ -108,6 +109,8 @@ class ObservedSystem(System):
         self.gate: Gate | None = None
         """The gate of the run whose saga is observed."""
         self._guess = UpdateGuess()
+        self._is_counter: dict[Route, bool] = {}
+        """For each write that is its own undo, whether its first request has added an amount."""
         self.declare(spec)
         self._references: dict[str, list[Write]] = {}
         """The writes that have each reference, such as the creation of an object and its updates."""
@@ -128,7 +131,8 @@ class ObservedSystem(System):
     def declare(self, spec: ObservedService) -> None:
         """Compile a declaration. It may extend the previous one, also during a run."""
         self.spec = spec
-        self._endpoints = {endpoint.operation.name: endpoint for endpoint in endpoints_of(spec)}
+        counters = [route for route, adds in self._is_counter.items() if adds]
+        self._endpoints = {endpoint.operation.name: endpoint for endpoint in endpoints_of(spec, counters)}
         operations = [endpoint.operation for endpoint in self._endpoints.values()]
         operations.append(read_operation(spec))
         self._declared = {
@@ -216,8 +220,9 @@ class ObservedSystem(System):
             )
             return Delivery(READ, args, request=_Forwarded(request, fields), credentials=credentials)
         endpoint, parameters = matched
-        operation = endpoint.operation
         fields = {**fields, **parameters}
+        endpoint = self._classified(endpoint, fields)
+        operation = endpoint.operation
         for token in path_tokens(request.target.path):
             credentials += tuple(name for name, value in parameters.items() if token in value)
         unkeyed = {name: value for name, value in fields.items() if name != endpoint.key}
@@ -234,13 +239,16 @@ class ObservedSystem(System):
         if endpoint.undoes:
             reference = self._reference_in(endpoint, fields, args)
             args[str(operation.ref)] = reference.value
-            reverts = None if self.gate is None else self._guess.restored_call(operation, args)
-        if reference is not None and not operation.is_update:
+            restored = None if self.gate is None else self._guess.restored_call(operation, args)
+            reverts = restored if operation.is_update else None
+        if COUNTER in operation.traits:
+            reference, match = self._step_of_counter(endpoint, fields, reference)
+        elif reference is not None and not operation.is_update:
             match = self._step_of(endpoint, fields, reference)
             if self._is_own_step(endpoint, match, args):
                 reference = match = None
         if reference is None:
-            self._matcher.requested(endpoint, fields, args)
+            self._matcher.requested(self._as_step(endpoint), fields, args)
         return Delivery(
             operation.name,
             args,
@@ -251,6 +259,39 @@ class ObservedSystem(System):
             undoes=None if match is None else self._expected(match),
             sets=sets,
         )
+
+    def _classified(self, endpoint: Endpoint, fields: Mapping[str, Any]) -> Endpoint:
+        """Return the endpoint of a request. The first one to an update may show that it is a counter."""
+        if not endpoint.operation.is_update or endpoint.route in self._is_counter or self.gate is None:
+            return endpoint
+        self._is_counter[endpoint.route] = is_counter(endpoint, fields)
+        if self._is_counter[endpoint.route]:
+            self.declare(self.spec)
+            self.gate.world.declare(one for one in self.operations().values() if COUNTER in one.traits)
+        return self._endpoints[endpoint.operation.name]
+
+    def _as_step(self, endpoint: Endpoint) -> Endpoint:
+        """Return the endpoint that records a step. Either address of a counter may be one."""
+        is_other = COUNTER in endpoint.operation.traits and endpoint.write is None
+        return self._endpoints[endpoint.operation.name.removeprefix("undo_")] if is_other else endpoint
+
+    def _as_undo(self, endpoint: Endpoint) -> Endpoint:
+        """Return the endpoint that takes a step back. Either address of a counter may do so."""
+        is_other = COUNTER in endpoint.operation.traits and endpoint.write is not None
+        return self._endpoints[f"undo_{endpoint.operation.name}"] if is_other else endpoint
+
+    def _step_of_counter(
+        self, endpoint: Endpoint, fields: Mapping[str, Any], reference: Reference | None
+    ) -> tuple[Reference | None, StepMatch | None]:
+        """Return the reference and the step of a call to a counter, unless it is a step itself."""
+        is_usual, reference = reference is None, reference or Reference(None, is_named=False)
+        match = self._step_of(self._as_undo(endpoint), fields, reference)
+        # Without a failure, `add(300); add(-120)` are two steps, and `add(1); add(-1)` is a release.
+        if match is None or (
+            is_usual and not (match.is_exact and Terms.of(fields).negates(match.step.terms))
+        ):
+            return None, None
+        return reference, match
 
     def _addressed(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> Endpoint:
         """Return the endpoint that gives a call its address. A write that is its own undo has two."""
@@ -433,9 +474,16 @@ class ObservedSystem(System):
         endpoint = self._endpoints.get(known.operation.name)
         if endpoint is None or not known.operation.writes or self._response.status in _NOT_APPLIED:
             return None
-        if delivery.request.reference is not None and self._compensate(endpoint, delivery):
+        if endpoint.undoes and not endpoint.operation.is_update:
+            self._matcher.claim(endpoint, delivery.args, self._undo_parts)
+            self._guess.restore(endpoint.operation, delivery.args)  # that of a counter has an address too
+        if delivery.request.reference is not None and self._compensate(self._as_undo(endpoint), delivery):
             return None
+        endpoint = self._as_step(endpoint)
         return None if endpoint.write is None else self._record(endpoint, endpoint.write, delivery)
+
+    def _undo_parts(self, operation: str) -> tuple[str, ...]:
+        return self._endpoints[operation].operation.undo_parts
 
     def _record(self, endpoint: Endpoint, write: Write, delivery: Delivery) -> dict[str, str | None]:
         operation = endpoint.operation
@@ -475,7 +523,14 @@ class ObservedSystem(System):
             key = self.ids.next(operation.name) if ref is None or ref in self.effects else ref
         if self.effects.get(key) != row:  # a repeated upsert is no effect
             self.effects.put(key, row)
-            if operation.is_update and ref is not None and self.gate is not None:
+            self._matcher.note_row(key, row)
+            is_guessed = operation.is_update or COUNTER in operation.traits
+            if (
+                is_guessed
+                and delivery.operation == operation.name
+                and ref is not None
+                and self.gate is not None
+            ):
                 call = self.gate.actor.calls.latest(operation)
                 responses = [plain(response.decoded()) for _, response in self._steps]
                 undo = self._endpoints[f"undo_{operation.name}"].operation
@@ -540,7 +595,7 @@ class ObservedSystem(System):
         self.disproved.add(_mismatch(endpoint))
         name, row = endpoint.operation.name, self.effects[key]
         done = [*row.get(PARTS_DONE, ()), name]
-        if set(done).issuperset(self._endpoints[row["operation"]].operation.undo_parts):
+        if set(done).issuperset(self._undo_parts(row["operation"])):
             for other in self._matcher.rows_with(key):
                 if other in self.effects:
                     self.effects.drop(other)

@@ -14,7 +14,7 @@ from sagaproof._inject.gate import Gate
 from sagaproof._model.effect import Record
 from sagaproof._model.masking import mask
 from sagaproof._model.mentions import words_of
-from sagaproof._model.operation import Operation
+from sagaproof._model.operation import COUNTER, Operation
 from sagaproof._sandbox.call_sites import call_path, caller_places, site_of
 from sagaproof._wire.endpoints import REF
 
@@ -109,7 +109,8 @@ class UpdateGuess:
         at = (undo.name, row[REF])
         if at not in self._updates:
             self._updates[at] = Updates(is_known_change=shows_other_value(responses[:-1], *sent))
-        self._updates[at].add(call, _values(undo, row["arguments"]), row, responses, key)
+        if COUNTER not in undo.traits or self._updates[at].row != row:
+            self._updates[at].add(call, _values(undo, row["arguments"]), row, responses, key)
 
     def restore(self, undo: Operation, args: Record) -> tuple[str, Record] | None:
         """Apply an undo. If it leaves another update of its object in place, return that key and row."""
@@ -160,6 +161,12 @@ class Updates:
         self._responses_used[_fields(args)] = len(responses)
         self._all.append(Update(call, args, row, words_of(responses[since:]), self.current(args)))
 
+    @property
+    def row(self) -> Record | None:
+        """The row of the latest update that is in place."""
+        left = _last_in_place(self._all)
+        return None if left is None else left.row
+
     def current(self, args: Record) -> Update | None:
         """Return the update whose value the fields of a request have now."""
         return _last_in_place(self._of_fields(args))
@@ -202,8 +209,7 @@ class Updates:
             while earlier is not None:
                 earlier.is_in_place = True
                 earlier = earlier.previous
-        left = _last_in_place(self._all)
-        return None if left is None else left.row
+        return self.row
 
     def _of_fields(self, args: Record) -> list[Update]:
         fields = _fields(args)

@@ -22,18 +22,20 @@ class Terms(NamedTuple):
     """The arguments of a call, by their dotted paths.
 
     `names` may name its object, and `keys` the call itself. `unnamed` are the values in lists, such as the
-    positional arguments of a plain `Mock`. A position may mean something else in another call.
+    positional arguments of a plain `Mock`. A position may mean something else in another call. The
+    `amounts` have no sign, and `negative` has the paths of those that were sent with one.
     """
 
     names: dict[str, str]
     keys: dict[str, str]
     amounts: dict[str, Amount]
     unnamed: list[str]
+    negative: set[str]
 
     @classmethod
     def of(cls, fields: object) -> Terms:
         """Sort the fields of a request or a response."""
-        terms = cls({}, {}, {}, [])
+        terms = cls({}, {}, {}, [], set())
         for path, value in _by_path(plain(fields)):
             if isinstance(value, list):
                 terms.unnamed.extend(text for _, text in leaves(value))
@@ -43,6 +45,8 @@ class Terms(NamedTuple):
             role, text = role_of_argument(path), str(value)
             if role is ArgumentRole.AMOUNT and _NUMBER.fullmatch(text):
                 terms.amounts[path] = simplest(abs(Decimal(text)))
+                if text.startswith("-"):
+                    terms.negative.add(path)
             elif role is ArgumentRole.KEY:
                 terms.keys[path] = text
             elif role is not ArgumentRole.OPTION:
@@ -67,6 +71,10 @@ class Terms(NamedTuple):
         # `create(name="db")` is undone by `delete(name="projects/7/db")`.
         return any(own != other and not own.endswith(f"/{other}") for own, other in pairs)
 
+    def negates(self, step: Terms) -> bool:
+        """Whether both calls have an amount, with opposite signs."""
+        return any(path in self.amounts and path in step.amounts for path in self.negative ^ step.negative)
+
     def is_unrelated_to(self, step: Terms) -> bool:
         """Whether both calls name something, and have none of it in common under any argument."""
         own, other = self._texts(), step._texts()
@@ -88,6 +96,12 @@ class Terms(NamedTuple):
         if self.unnamed or not set(self.keys.values()).isdisjoint(step._words()):
             return False
         return all(role_of_argument(path) is ArgumentRole.HOLDER for path in self.names)
+
+
+def without_amounts(fields: object) -> dict[str, Any]:
+    """Return the other arguments of a call, by their dotted paths."""
+    values = _by_path(plain(fields))
+    return {path: value for path, value in values if role_of_argument(path) is not ArgumentRole.AMOUNT}
 
 
 def simplest(amount: Amount) -> Amount:

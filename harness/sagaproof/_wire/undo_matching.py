@@ -16,11 +16,11 @@ from sagaproof._model.cached import cached
 from sagaproof._model.effect import Amount, Record, likeness
 from sagaproof._model.matching import without_numbers
 from sagaproof._model.mentions import mentions, words_of
-from sagaproof._model.operation import Operation
+from sagaproof._model.operation import COUNTER, Operation
 from sagaproof._wire.endpoints import REF, Endpoint
 from sagaproof._wire.messages import Response
 from sagaproof._wire.normalize import leaves, plain
-from sagaproof._wire.request_terms import LIKE_AN_ID, Terms, simplest
+from sagaproof._wire.request_terms import LIKE_AN_ID, Terms, simplest, without_amounts
 from sagaproof._words import is_money_field
 from sagaproof._world.delivery import Undone
 
@@ -184,6 +184,8 @@ class UndoMatcher:
         self._is_activities = is_activities
         self._steps: list[ObservedStep] = []
         self._by_row: dict[str, ObservedStep] = {}
+        self._unclaimed: dict[str, Record] = {}
+        """The rows to which no reference has pointed yet, whatever amounts were given back."""
         self._activities: list[tuple[str, Record]] = []
         """The name and the arguments of each activity that was called as a step, with or without effect."""
 
@@ -237,6 +239,8 @@ class UndoMatcher:
             steps = [step for step in steps if _is_named(step, reference, terms)]
         else:
             steps = [step for step in steps if self._may_be_meant(step, undo, terms, reference)]
+        if COUNTER in undo.operation.traits:
+            steps = _reversed_by(sent, terms, steps)
         if not steps:
             return None
 
@@ -291,6 +295,27 @@ class UndoMatcher:
 
     # The reference
 
+    def note_row(self, key: str, row: Record) -> None:
+        """Note a row that a step has written."""
+        self._unclaimed[key] = row
+
+    def claim(self, undo: Endpoint, args: Record, parts_of: Callable[[str], Collection[str]]) -> None:
+        """Note that an undo was applied. `parts_of` returns the calls that compensate an operation.
+
+        take(40); give(4); give(40) -> lost; give(40). The first `give(40)` has the reference of the step
+        and the second has none, so they are two calls, although `give(4)` has taken back a part.
+        """
+        key = claimed_row(undo.operation, args, self._unclaimed)
+        if key is None:
+            return
+        row = self._unclaimed[key]
+        done = [*row.get(PARTS_DONE, ()), undo.operation.name]
+        if set(done).issuperset(parts_of(row["operation"])):
+            for other in self.rows_with(key):
+                self._unclaimed.pop(other, None)
+        else:
+            self._unclaimed[key] = {**row, PARTS_DONE: done}
+
     def is_amount(self, name: str) -> bool:
         """Whether a step has an amount of this name, so that the same argument of an undo holds no id."""
         return name in Terms.of({name: 0}).amounts and any(step.has_amount(name) for step in self._steps)
@@ -305,8 +330,8 @@ class UndoMatcher:
     ) -> Reference:
         """Return the reference of an undo that has no known id. `exchanges` are the calls so far."""
         values = dict(leaves(plain(fields)))
+        rows = rows if undo.operation.is_update else self._unclaimed
         steps = [row for row in rows.values() if row["operation"] in undo.operation.undoes]
-        steps = [row for row in steps if AMOUNT_LEFT not in row]
         if (unknown := self._unknown_id(steps, values, exchanges)) is not None:
             return Reference(unknown, is_named=True)
         if self._is_activities:
@@ -375,6 +400,15 @@ def _is_named(step: ObservedStep, reference: Reference, undo: Terms) -> bool:
     if step.keys:
         return step.ref == reference.value
     return any(step.terms.names[path] == reference.value for path in undo.shared_names(step.terms))
+
+
+def _reversed_by(sent: object, terms: Terms, steps: list[ObservedStep]) -> list[ObservedStep]:
+    """Return the steps that a call of the same operation goes against, by its sign or another argument.
+
+    `post(300, kind="out")` is undone by `post(-300, kind="out")` or by `post(300, kind="in")`.
+    """
+    negated = [step for step in steps if terms.negates(step.terms)]
+    return negated or [step for step in steps if without_amounts(step.fields) != without_amounts(sent)]
 
 
 def _measure(step: ObservedStep, undo: Endpoint, terms: Terms) -> str | None:

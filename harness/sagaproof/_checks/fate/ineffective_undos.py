@@ -132,9 +132,15 @@ def _is_in_rollback(history: History, call: Call) -> bool:
     if not _follows_failure(history, call):
         return False
     fault_free = history.twin or history
+    # If `debit` and `credit` undo each other, one helper may send the steps and their undos.
+    operation = call.operation
+    is_also_step = operation.restores is not None or any(
+        FORWARDED in one.traits and one.system == operation.system and operation.name in one.undoes
+        for one in history.operations.values()
+    )
     return not any(
         (usual.operation.full, usual.first.site) == (call.operation.full, call.first.site)
-        and (usual.operation.restores is None or usual.first.args == call.first.args)
+        and (not is_also_step or usual.first.args == call.first.args)
         and not _follows_failure(fault_free, usual)
         for usual in fault_free.calls
     )
