@@ -346,7 +346,7 @@ class Wallet:
         pass
 
 
-def own_undo(steps, undos, plan="wallet.ship.1=422", method="debit"):
+def own_undo(steps, undos, plan="wallet.ship.1=422", method="debit", service=Wallet):
     def saga(wallet):
         try:
             for arguments in steps:
@@ -360,8 +360,8 @@ def own_undo(steps, undos, plan="wallet.ship.1=422", method="debit"):
                     log.exception("not given back to ann")
             raise
 
-    wallet = observed(Wallet, writes=[write(method, undo=method), write("ship")])
-    return explored(explore(saga=saga, systems=[wallet], level="basic")(lambda: saga(Wallet())), plan)
+    wallet = observed(service, name="wallet", writes=[write(method, undo=method), write("ship")])
+    return explored(explore(saga=saga, systems=[wallet], level="basic")(lambda: saga(service())), plan)
 
 
 @pytest.mark.parametrize(
@@ -405,6 +405,20 @@ def test_a_wrong_amount_does_not_change_the_numbers_of_the_undos_after_it(first)
     plan = "bank.finish.1=422,bank.give.2=lost"
     campaign = rolled_back(coins(40), coins(first, 40, 40), plan, results=["entry_1"])
     assert addresses(campaign)[2:] == ["bank.give.1", "bank.give.2", "bank.give.3"]
+
+
+def test_a_part_of_a_counter_without_the_id_of_its_step_is_still_a_retry():
+    class Entries(Wallet):
+        def debit(self, account, amount, kind=None):
+            return "entry_1"
+
+    plan = "wallet.ship.1=422,wallet.undo_debit.1=422"
+    campaign = own_undo([(40,)], [(-10,), (-30,), (-10,)], plan, service=Entries)
+    assert addresses(campaign)[2:] == ["wallet.undo_debit.1", "wallet.undo_debit.2", "wallet.undo_debit.1:2"]
+
+
+def test_two_undos_that_may_be_for_one_step_have_no_order():
+    assert problems(rolled_back(coins(40, 10), coins(40, 40), "bank.take.2=lost")) == TOO_MUCH
 
 
 def test_a_refused_undo_may_be_for_either_of_two_equal_steps():

@@ -356,7 +356,9 @@ class LogicalCalls:
             return False
         if operation.field_to_restore is not None and self._is_replaced(failed, operation):
             return False
-        if not operation.is_update and COUNTER not in operation.traits:
+        # Released plans number the undos of a counter as restores, if they have the reference of a step.
+        is_counted = COUNTER in operation.traits and world.standing.bind(operation, failed.args) is not None
+        if not operation.is_update and not is_counted:
             return True
         if self._is_of_an_equal_request(operation, delivery):
             return False

@@ -287,11 +287,8 @@ class ObservedSystem(System):
         is_usual, reference = reference is None, reference or Reference(None, is_named=False)
         match = self._step_of(self._as_undo(endpoint), fields, reference)
         # Without a failure, `add(300); add(-120)` are two steps, and `add(1); add(-1)` is a release.
-        if match is None or (
-            is_usual and not (match.is_exact and Terms.of(fields).negates(match.step.terms))
-        ):
-            return None, None
-        return reference, match
+        is_release = match is not None and match.is_exact and Terms.of(fields).negates(match.step.terms)
+        return (None, None) if match is None or (is_usual and not is_release) else (reference, match)
 
     def _addressed(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> Endpoint:
         """Return the endpoint that gives a call its address. A write that is its own undo has two."""
@@ -476,7 +473,7 @@ class ObservedSystem(System):
             return None
         if endpoint.undoes and not endpoint.operation.is_update:
             self._matcher.claim(endpoint, delivery.args, self._undo_parts)
-            self._guess.restore(endpoint.operation, delivery.args)  # that of a counter has an address too
+            self._guess.restore(endpoint.operation, delivery.args)  # it also addresses a counter's calls
         if delivery.request.reference is not None and self._compensate(self._as_undo(endpoint), delivery):
             return None
         endpoint = self._as_step(endpoint)
@@ -524,13 +521,8 @@ class ObservedSystem(System):
         if self.effects.get(key) != row:  # a repeated upsert is no effect
             self.effects.put(key, row)
             self._matcher.note_row(key, row)
-            is_guessed = operation.is_update or COUNTER in operation.traits
-            if (
-                is_guessed
-                and delivery.operation == operation.name
-                and ref is not None
-                and self.gate is not None
-            ):
+            is_counted = COUNTER in operation.traits and delivery.operation == operation.name
+            if (operation.is_update or is_counted) and ref is not None and self.gate is not None:
                 call = self.gate.actor.calls.latest(operation)
                 responses = [plain(response.decoded()) for _, response in self._steps]
                 undo = self._endpoints[f"undo_{operation.name}"].operation

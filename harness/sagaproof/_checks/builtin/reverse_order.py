@@ -113,6 +113,8 @@ def _may_be_in_order(earlier: _Compensated, later: _Compensated) -> bool:
     """
     assert earlier.undo.undoes is not None
     assert later.undo.undoes is not None
+    if not later.undo.sets_fields and earlier.call.index in later.undo.undoes.others:
+        return True  # debit(300); debit(120) -> timeout; credit(300); credit(300). Both may be for the first.
     last_of_earlier = max([earlier.call.index, *earlier.undo.undoes.others])
     return last_of_earlier > min([later.call.index, *later.undo.undoes.others])
 
