@@ -271,13 +271,10 @@ class UndoMatcher:
         best = max(matches, key=rank)
         account = [one for one in matches if one.measure and rank(one)[0] == rank(best)[0]]
         others = [one for one in account if one is not best]
-        # A step's full amount may be for any equal step, even a refused one, and another amount for any
-        # step. One that is settled counts only if it was settled out of turn.
-        earlier = set(steps[: steps.index(best.step)])
-        due = (one for one in others if one.is_open or not one.step.keys or one.step in earlier)
+        # A step's full amount may be for any equal step, and another amount for any, even a refused one.
         return best._replace(
             others=[one.step for one in others if one.is_open],
-            alternatives=tuple(one.step for one in due if one.is_whole or not best.is_whole),
+            alternatives=tuple(one.step for one in others if one.is_whole or not best.is_whole),
         )
 
     def _may_be_meant(self, step: ObservedStep, undo: Endpoint, terms: Terms, reference: Reference) -> bool:
