@@ -20,7 +20,7 @@ from sagaproof._model.event import (
     ToolRequested,
     ToolReturned,
 )
-from sagaproof._model.operation import EffectClass, Operation
+from sagaproof._model.operation import COUNTER, EffectClass, Operation
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase
 from sagaproof._model.timestamps import Drift, same_request, volatile_fields
@@ -268,6 +268,10 @@ class LogicalCalls:
         """Return whether the caller has not seen a call with these arguments succeed."""
         return any(call.args == args for call in self._open.get(operation.full, ()))
 
+    def with_arguments(self, operation: Operation, args: Record) -> list[int]:
+        """Return the indexes of the calls with these arguments."""
+        return [call.index for call in self.all if (call.operation, call.args) == (operation.full, args)]
+
     def latest(self, operation: Operation) -> int:
         """Return the index of the latest call of an operation."""
         return next(call.index for call in reversed(self.all) if call.operation == operation.full)
@@ -298,7 +302,7 @@ class LogicalCalls:
         logical.saga = self._saga
         if delivery.reverts is not None:
             logical.undoes = Binding(delivery.reverts, None)
-        elif operation.undoes or operation.restores is not None or delivery.target_key is not None:
+        elif operation.undoes or operation.restores or delivery.undoes or delivery.target_key is not None:
             logical.undoes = self._binding(operation, delivery, world)
         if world.standing.had_value(operation, delivery.args):
             logical.may_restore = self.is_failing(world.log)
@@ -352,7 +356,9 @@ class LogicalCalls:
             return False
         if operation.field_to_restore is not None and self._is_replaced(failed, operation):
             return False
-        if not operation.is_update:
+        # Released plans number the undos of a counter as restores, if they have the reference of a step.
+        is_counted = COUNTER in operation.traits and world.standing.bind(operation, failed.args) is not None
+        if not operation.is_update and not is_counted:
             return True
         if self._is_of_an_equal_request(operation, delivery):
             return False

@@ -9,13 +9,11 @@ from typing import Any, Final, NamedTuple
 
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
-from sagaproof._model.effect import Change, Record, likeness
+from sagaproof._model.effect import Change, Record
 from sagaproof._model.field_paths import read_path
-from sagaproof._model.masking import mask
-from sagaproof._model.operation import Operation, TableInfo
-from sagaproof._sandbox.call_sites import call_path, caller_places, site_of
+from sagaproof._model.operation import COUNTER, Operation, TableInfo
 from sagaproof._wire.aws_batches import ACCEPTED_HEADER
-from sagaproof._wire.declarations import ACTIVITY_KEY, Address, ObservedService, Write
+from sagaproof._wire.declarations import ACTIVITY_KEY, Address, ObservedService, Route, Write
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.endpoints import (
     READ,
@@ -23,6 +21,7 @@ from sagaproof._wire.endpoints import (
     Endpoint,
     endpoints_of,
     first_link,
+    is_counter,
     link_of,
     read_operation,
     reference_of,
@@ -30,8 +29,8 @@ from sagaproof._wire.endpoints import (
 from sagaproof._wire.messages import MOCK, Failure, Request, Response, Target, header
 from sagaproof._wire.normalize import Normalizer, leaves, plain
 from sagaproof._wire.observed_fields import OBJECTS, KnownFields
-from sagaproof._wire.observed_updates import Updates, shows_other_value
-from sagaproof._wire.request_terms import LIKE_AN_ID
+from sagaproof._wire.observed_updates import UpdateGuess, UpdateRequest
+from sagaproof._wire.request_terms import LIKE_AN_ID, Terms
 from sagaproof._wire.undo_matching import (
     AMOUNT_LEFT,
     NOTHING_LEFT,
@@ -40,8 +39,10 @@ from sagaproof._wire.undo_matching import (
     Reference,
     StepMatch,
     UndoMatcher,
+    claimed_row,
 )
 from sagaproof._wire.url_credentials import path_tokens
+from sagaproof._words import ArgumentRole, role_of_argument
 from sagaproof._world.delivery import Delivery, Handled, Undone
 from sagaproof._world.operation import Declared
 from sagaproof._world.system import System
@@ -107,12 +108,9 @@ class ObservedSystem(System):
         """The plain methods of an object that have returned an awaitable."""
         self.gate: Gate | None = None
         """The gate of the run whose saga is observed."""
-        self._usual_calls: dict[str, set[object]] = {}
-        """The updates of fault-free runs, with the places from which each is made."""
-        self._updating_steps: dict[object, set[object]] = {}
-        """The updates of this run that were steps, by their exact arguments, with their calling lines."""
-        self._updates: dict[tuple[str, object], Updates] = {}
-        """The updates of this run, by the operation that undoes them and by reference."""
+        self._guess = UpdateGuess()
+        self._is_counter: dict[Route, bool] = {}
+        """For each write that is its own undo, whether its first request has added an amount."""
         self.declare(spec)
         self._references: dict[str, list[Write]] = {}
         """The writes that have each reference, such as the creation of an object and its updates."""
@@ -133,7 +131,8 @@ class ObservedSystem(System):
     def declare(self, spec: ObservedService) -> None:
         """Compile a declaration. It may extend the previous one, also during a run."""
         self.spec = spec
-        self._endpoints = {endpoint.operation.name: endpoint for endpoint in endpoints_of(spec)}
+        counters = [route for route, adds in self._is_counter.items() if adds]
+        self._endpoints = {endpoint.operation.name: endpoint for endpoint in endpoints_of(spec, counters)}
         operations = [endpoint.operation for endpoint in self._endpoints.values()]
         operations.append(read_operation(spec))
         self._declared = {
@@ -148,12 +147,11 @@ class ObservedSystem(System):
         self.normalizer.reset()
         self.errors = []
         self._references = {}
-        self._updating_steps = {}
         self._last_responses = {}
         self._undo_results = {}
         self._matcher = UndoMatcher(is_activities=self.spec.is_activities)
         self._steps = []
-        self._updates = {}
+        self._guess.reset()
         self._known_fields = KnownFields(self.name)
         self.gate = None
 
@@ -222,8 +220,9 @@ class ObservedSystem(System):
             )
             return Delivery(READ, args, request=_Forwarded(request, fields), credentials=credentials)
         endpoint, parameters = matched
-        operation = endpoint.operation
         fields = {**fields, **parameters}
+        endpoint = self._classified(endpoint, fields)
+        operation = endpoint.operation
         for token in path_tokens(request.target.path):
             credentials += tuple(name for name, value in parameters.items() if token in value)
         unkeyed = {name: value for name, value in fields.items() if name != endpoint.key}
@@ -234,20 +233,22 @@ class ObservedSystem(System):
         forward = not (endpoint.undoes or operation.escalates)
         args = self.normalizer.arguments(operation.full, unkeyed, forward=forward, source=source)
         sets = self._known_fields.requested(endpoint, request, args, self.normalizer)
-        if self._writes_back(endpoint, fields, args):
-            endpoint = self._endpoints[f"undo_{operation.name}"]
-            operation = endpoint.operation
+        endpoint = self._addressed(endpoint, fields, args)
+        operation = endpoint.operation
         reverts = reference = match = None
         if endpoint.undoes:
             reference = self._reference_in(endpoint, fields, args)
             args[str(operation.ref)] = reference.value
-            reverts = self._restored_call(operation, reference.value, args)
-        if reference is not None and not operation.is_update:
-            match = self._matcher.match(endpoint, fields, reference, self.effects.rows)
+            restored = None if self.gate is None else self._guess.restored_call(operation, args)
+            reverts = restored if operation.is_update else None
+        if COUNTER in operation.traits:
+            reference, match = self._step_of_counter(endpoint, fields, reference)
+        elif reference is not None and not operation.is_update:
+            match = self._step_of(endpoint, fields, reference)
             if self._is_own_step(endpoint, match, args):
                 reference = match = None
         if reference is None:
-            self._matcher.requested(endpoint, fields, args)
+            self._matcher.requested(self._as_step(endpoint), fields, args)
         return Delivery(
             operation.name,
             args,
@@ -255,9 +256,67 @@ class ObservedSystem(System):
             request=_Forwarded(request, fields, reference),
             reverts=reverts,
             credentials=credentials,
-            undoes=None if match is None else match.preview(),
+            undoes=None if match is None else self._expected(match),
             sets=sets,
         )
+
+    def _classified(self, endpoint: Endpoint, fields: Mapping[str, Any]) -> Endpoint:
+        """Return the endpoint of a request. The first one to an update may show that it is a counter."""
+        if not endpoint.operation.is_update or endpoint.route in self._is_counter or self.gate is None:
+            return endpoint
+        self._is_counter[endpoint.route] = is_counter(endpoint, fields)
+        if self._is_counter[endpoint.route]:
+            self.declare(self.spec)
+            self.gate.world.declare(one for one in self.operations().values() if COUNTER in one.traits)
+        return self._endpoints[endpoint.operation.name]
+
+    def _as_step(self, endpoint: Endpoint) -> Endpoint:
+        """Return the endpoint that records a step. Either address of a counter may be one."""
+        is_other = COUNTER in endpoint.operation.traits and endpoint.write is None
+        return self._endpoints[endpoint.operation.name.removeprefix("undo_")] if is_other else endpoint
+
+    def _as_undo(self, endpoint: Endpoint) -> Endpoint:
+        """Return the endpoint that takes a step back. Either address of a counter may do so."""
+        is_other = COUNTER in endpoint.operation.traits and endpoint.write is not None
+        return self._endpoints[f"undo_{endpoint.operation.name}"] if is_other else endpoint
+
+    def _step_of_counter(
+        self, endpoint: Endpoint, fields: Mapping[str, Any], reference: Reference | None
+    ) -> tuple[Reference | None, StepMatch | None]:
+        """Return the reference and the step of a call to a counter, unless it is a step itself."""
+        is_usual, reference = reference is None, reference or Reference(None, is_named=False)
+        match = self._step_of(self._as_undo(endpoint), fields, reference)
+        # Without a failure, `add(300); add(-120)` are two steps, and `add(1); add(-1)` is a release.
+        is_release = match is not None and match.is_exact and Terms.of(fields).negates(match.step.terms)
+        return (None, None) if match is None or (is_usual and not is_release) else (reference, match)
+
+    def _addressed(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> Endpoint:
+        """Return the endpoint that gives a call its address. A write that is its own undo has two."""
+        if self.gate is None or endpoint.write is None or endpoint.route not in endpoint.write.undos:
+            return endpoint
+        undo = self._endpoints[f"undo_{endpoint.operation.name}"]
+        request = UpdateRequest(
+            endpoint.operation, undo.operation, args, lambda: self._reference_in(undo, fields, args).value
+        )
+        return undo if self._guess.writes_back(self.gate, request, self._references) else endpoint
+
+    def _step_of(self, undo: Endpoint, fields: Mapping[str, Any], reference: Reference) -> StepMatch | None:
+        return self._matcher.match(undo, fields, reference, self.effects.rows, self._is_in_doubt)
+
+    def _expected(self, match: StepMatch) -> Undone | None:
+        """Return the step of an undo, with the calls of those that it may be meant for instead."""
+        undone = match.preview()
+        if undone is None or undone.row is None or self.gate is None:
+            return undone
+        others: set[int] = set()
+        for step in match.alternatives:
+            operation = self._endpoints[step.operation].operation
+            others.update(self.gate.actor.calls.with_arguments(operation, step.args))
+        return undone._replace(others=tuple(sorted(others)))
+
+    def _is_in_doubt(self, step: ObservedStep) -> bool:
+        operation = self._endpoints[step.operation].operation
+        return self.gate is not None and self.gate.actor.calls.is_open(operation, step.args)
 
     def _is_own_step(self, endpoint: Endpoint, match: StepMatch | None, args: Record) -> bool:
         """Whether a call to a write that is also the undo of another one is a step this time."""
@@ -278,64 +337,6 @@ class ObservedSystem(System):
         if not gate.plan:
             self._usual_steps.add(request)
         return True
-
-    def _writes_back(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> bool:
-        """Whether a call to a write that is its own undo compensates, and is no step."""
-        gate = self.gate
-        if gate is None or endpoint.write is None or endpoint.route not in endpoint.write.undos:
-            return False
-        calls, undo = gate.actor.calls, self._endpoints[f"undo_{endpoint.operation.name}"]
-        name = endpoint.operation.name
-        request = repr((name, mask(args, frozenset(self._references))))
-        lines = caller_places()
-        place = (site_of(lines), call_path())
-        exact = (name, mask(args, frozenset()))
-        has_given_up = calls.has_given_up(gate.world.log)
-        if not gate.plan and not has_given_up:
-            self._usual_calls.setdefault(request, set()).add(place)
-        if request not in self._usual_calls:
-            # The first update of an object makes its id a reference, so a repetition is masked otherwise.
-            if has_given_up or exact not in self._updating_steps:
-                return True
-            is_same_code = lines in self._updating_steps[exact]
-            return self._repetition_restores(gate, endpoint, fields, args, is_same_code=is_same_code)
-        # A step sends the same request. If this one comes from elsewhere, it may restore that step's value.
-        is_rollback = has_given_up or (
-            calls.is_failing(gate.world.log) and place not in self._usual_calls[request]
-        )
-        if not is_rollback or not self._updates or gate.actor.process.restarts:
-            self._updating_steps.setdefault(exact, set()).add(lines)
-            return False
-        return self._updates_of(undo, fields, args).can_restore(_values(undo.operation, args))
-
-    def _repetition_restores(
-        self, gate: Gate, endpoint: Endpoint, fields: Mapping[str, Any], args: Record, *, is_same_code: bool
-    ) -> bool:
-        """Whether a request that equals the first update of its object sets an old value, and is no retry."""
-        calls, undo = gate.actor.calls, self._endpoints[f"undo_{endpoint.operation.name}"]
-        updates, values = self._updates_of(undo, fields, args), _values(undo.operation, args)
-        is_requested_again = bool(calls.requested.current & calls.requested.succeeded)
-        if is_same_code:
-            return not is_requested_again and updates.can_restore(values)
-        if is_requested_again or gate.actor.process.restarts:
-            return updates.can_restore(values) or updates.had_at_first(values)
-        # Other code repeats a step only if it doubts its outcome.
-        if updates.can_restore(values) or not calls.is_open(endpoint.operation, args):
-            return True
-        return not updates.is_known_change
-
-    def _updates_of(self, undo: Endpoint, fields: Mapping[str, Any], args: Record) -> Updates:
-        """Return this run's updates of the object that a request names."""
-        return self._updates.get((undo.operation.name, self._compensated(undo, fields, args)), Updates())
-
-    def _restored_call(self, undo: Operation, ref: str | None, args: Record) -> int | None:
-        """Return which of the updates of an object a compensation is for."""
-        updates = self._updates.get((undo.name, ref))
-        if updates is None or self.gate is None:
-            return None
-        values = _values(undo, args)
-        update = updates.begin_restore(values) or updates.current(values)
-        return None if update is None else update.call
 
     def encode(self, reply: Reply) -> Response:
         """Return the backend's own response, or an injected error as JSON."""
@@ -371,10 +372,6 @@ class ObservedSystem(System):
         # Many services scope keys by endpoint, so one key may serve several operations.
         entry = self.keys.get(key, self.clock.now())
         return key if entry is None or entry.operation == operation.name else f"{key} for {operation.name}"
-
-    def _compensated(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> str | None:
-        """Return the reference of the object that an undo names."""
-        return self._reference_in(endpoint, fields, args).value
 
     def _reference_in(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> Reference:
         """Read the reference in an undo: from the field that `by` names, else from any with a known id."""
@@ -474,9 +471,16 @@ class ObservedSystem(System):
         endpoint = self._endpoints.get(known.operation.name)
         if endpoint is None or not known.operation.writes or self._response.status in _NOT_APPLIED:
             return None
-        if delivery.request.reference is not None and self._compensate(endpoint, delivery):
+        if endpoint.undoes and not endpoint.operation.is_update:
+            self._matcher.claim(endpoint, delivery.args, self._undo_parts)
+            self._guess.restore(endpoint.operation, delivery.args)  # it also addresses a counter's calls
+        if delivery.request.reference is not None and self._compensate(self._as_undo(endpoint), delivery):
             return None
+        endpoint = self._as_step(endpoint)
         return None if endpoint.write is None else self._record(endpoint, endpoint.write, delivery)
+
+    def _undo_parts(self, operation: str) -> tuple[str, ...]:
+        return self._endpoints[operation].operation.undo_parts
 
     def _record(self, endpoint: Endpoint, write: Write, delivery: Delivery) -> dict[str, str | None]:
         operation = endpoint.operation
@@ -504,7 +508,9 @@ class ObservedSystem(System):
         """Store a row and return its key. `value` is its reference as the backend knows it."""
         operation, ref = endpoint.operation, row[REF]
         key = None
-        if endpoint.is_upsert:
+        if not endpoint.is_upsert and ref is not None and _is_holder(value, delivery.request.fields):
+            key = self.ids.next(operation.name)  # a key counts as a new id, and the account is older
+        elif endpoint.is_upsert:
             # A mock may return a new id for the same object. An id that the caller chose does name it, and so
             # does one from AWS: some of its operations are idempotent only if they get an optional name.
             is_chosen = any(sent == str(value) for _, sent in leaves(plain(delivery.request.fields)))
@@ -514,15 +520,13 @@ class ObservedSystem(System):
             key = self.ids.next(operation.name) if ref is None or ref in self.effects else ref
         if self.effects.get(key) != row:  # a repeated upsert is no effect
             self.effects.put(key, row)
-            if operation.is_update and ref is not None and self.gate is not None:
-                undo = self._endpoints[f"undo_{operation.name}"].operation
-                responses = [plain(response.decoded()) for _, response in self._steps]
+            self._matcher.note_row(key, row)
+            is_counted = COUNTER in operation.traits and delivery.operation == operation.name
+            if (operation.is_update or is_counted) and ref is not None and self.gate is not None:
                 call = self.gate.actor.calls.latest(operation)
-                if (undo.name, ref) not in self._updates:
-                    is_change = shows_other_value(responses[:-1], value, plain(delivery.request.fields))
-                    self._updates[undo.name, ref] = Updates(is_known_change=is_change)
-                updates = self._updates[undo.name, ref]
-                updates.add(call, _values(undo, delivery.args), row, responses, key)
+                responses = [plain(response.decoded()) for _, response in self._steps]
+                undo = self._endpoints[f"undo_{operation.name}"].operation
+                self._guess.add(undo, call, key, row, responses, sent=(value, plain(delivery.request.fields)))
         return key
 
     def _row_to_replace(self, write: Write, row: Mapping[str, Any], *, is_ref_identity: bool) -> str | None:
@@ -538,23 +542,12 @@ class ObservedSystem(System):
                 return key
         return None
 
-    def _restore_earlier(self, endpoint: Endpoint, delivery: Delivery) -> bool:
-        """Apply an undo that leaves another update of its object in place; return whether it is one."""
-        undo = endpoint.operation
-        updates = self._updates.get((undo.name, delivery.args[str(undo.ref)]))
-        row = None if updates is None else updates.restore(_values(undo, delivery.args))
-        if updates is None or row is None:
-            return False
-        if self.effects.get(updates.row_key) != row:
-            self.effects.put(updates.row_key, row)
-        return True
-
     def _compensate(self, endpoint: Endpoint, delivery: Delivery) -> bool:
         """Apply an undo to the rows of its step; return whether it named an object of this run."""
         operation, reference = endpoint.operation, delivery.request.reference
         if operation.is_update:
             return reference.value != NOTHING_LEFT and self._undo_update(endpoint, delivery)
-        match = self._matcher.match(endpoint, delivery.request.fields, reference, self.effects.rows)
+        match = self._step_of(endpoint, delivery.request.fields, reference)
         if match is None:
             if not self._can_compensate(endpoint, reference.value):
                 self._note_unmatched(endpoint)
@@ -573,19 +566,13 @@ class ObservedSystem(System):
 
     def _undo_update(self, endpoint: Endpoint, delivery: Delivery) -> bool:
         """Apply the undo of a write that is its own undo; return whether it named an object of this run."""
-        if self._restore_earlier(endpoint, delivery):
-            return True
         operation, ref = endpoint.operation, delivery.request.reference.value
-        keys = [
-            key
-            for key, row in self.effects.rows.items()
-            if row["operation"] in operation.undoes and row[REF] == ref
-            if operation.name not in row.get(PARTS_DONE, ())
-        ]
-        if ref is None:  # only the arguments tell such rows apart
-            keys.sort(key=lambda key: likeness(self.effects[key]["arguments"], delivery.args))
-        if keys:
-            self._take_back_row(endpoint, keys[-1], ref)
+        if (earlier := self._guess.restore(operation, delivery.args)) is not None:
+            key, row = earlier
+            if self.effects.get(key) != row:
+                self.effects.put(key, row)
+        elif (claimed := claimed_row(operation, delivery.args, self.effects.rows)) is not None:
+            self._take_back_row(endpoint, claimed, ref)
         elif not self._can_compensate(endpoint, ref):
             self._note_unmatched(endpoint)
             return False
@@ -600,7 +587,7 @@ class ObservedSystem(System):
         self.disproved.add(_mismatch(endpoint))
         name, row = endpoint.operation.name, self.effects[key]
         done = [*row.get(PARTS_DONE, ()), name]
-        if set(done).issuperset(self._endpoints[row["operation"]].operation.undo_parts):
+        if set(done).issuperset(self._undo_parts(row["operation"])):
             for other in self._matcher.rows_with(key):
                 if other in self.effects:
                     self.effects.drop(other)
@@ -674,13 +661,15 @@ def _is_entry(undo: Endpoint) -> bool:
     return undo.route.method == "POST" and not undo.route.parameters and not undo.operation.is_update
 
 
+def _is_holder(value: object, fields: Mapping[str, Any]) -> bool:
+    """Whether the reference of a write is only the account in `POST /accounts/7/debit {"amount": 5}`."""
+    terms = Terms.of(fields)
+    paths = (path for path, text in terms.names.items() if text == str(value))
+    return bool(terms.amounts) and any(role_of_argument(path) is ArgumentRole.HOLDER for path in paths)
+
+
 def _mismatch(undo: Endpoint) -> str:
     return f"{undo.route} named an object that no declared write returned; check ref= and by="
-
-
-def _values(undo: Operation, args: Record) -> Record:
-    """Return the arguments of an update without the reference, which `decode` adds to those of its undo."""
-    return {name: value for name, value in args.items() if name != undo.ref}
 
 
 def _listed(value: object) -> str:

@@ -6,7 +6,7 @@ arguments, where it tells a retry from a new call, so stored plans depend on it.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Any, Final, NamedTuple
@@ -16,10 +16,11 @@ from sagaproof._model.cached import cached
 from sagaproof._model.effect import Amount, Record, likeness
 from sagaproof._model.matching import without_numbers
 from sagaproof._model.mentions import mentions, words_of
+from sagaproof._model.operation import COUNTER, Operation
 from sagaproof._wire.endpoints import REF, Endpoint
 from sagaproof._wire.messages import Response
 from sagaproof._wire.normalize import leaves, plain
-from sagaproof._wire.request_terms import LIKE_AN_ID, Terms, simplest
+from sagaproof._wire.request_terms import LIKE_AN_ID, Terms, simplest, without_amounts
 from sagaproof._words import is_money_field
 from sagaproof._world.delivery import Undone
 
@@ -121,6 +122,8 @@ class StepMatch(NamedTuple):
     others: list[ObservedStep]
     is_blind: bool
     """Whether the service cannot tell which step is meant, and so applies the amount in any case."""
+    alternatives: tuple[ObservedStep, ...] = ()
+    """The other steps that the saga may have meant just as well."""
 
     @property
     def is_exact(self) -> bool:
@@ -128,6 +131,14 @@ class StepMatch(NamedTuple):
         if self.measure is None or not self.is_open:
             return self.is_open
         return self.step.due(self.measure, self.offered) == self.offered
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether it has the full amount of its step."""
+        step = self.step
+        if self.measure is None:
+            return True
+        return self.offered == (step.due(self.measure, self.offered) if step.measure is None else step.whole)
 
     def pays_again(self, reference: Reference) -> bool:
         """Whether its amount is applied although nothing is left of its step."""
@@ -173,6 +184,8 @@ class UndoMatcher:
         self._is_activities = is_activities
         self._steps: list[ObservedStep] = []
         self._by_row: dict[str, ObservedStep] = {}
+        self._unclaimed: dict[str, Record] = {}
+        """The rows to which no reference has pointed yet, whatever amounts were given back."""
         self._activities: list[tuple[str, Record]] = []
         """The name and the arguments of each activity that was called as a step, with or without effect."""
 
@@ -208,9 +221,17 @@ class UndoMatcher:
     # The step
 
     def match(
-        self, undo: Endpoint, fields: Mapping[str, Any], reference: Reference, rows: _Rows
+        self,
+        undo: Endpoint,
+        fields: Mapping[str, Any],
+        reference: Reference,
+        rows: _Rows,
+        is_in_doubt: Callable[[ObservedStep], bool],
     ) -> StepMatch | None:
-        """Return the step that an undo is meant for. It may have failed, or be compensated already."""
+        """Return the step that an undo is meant for. It may have failed, or be compensated already.
+
+        A request `is_in_doubt` if the saga has not seen its latest call succeed.
+        """
         sent = plain(fields)
         terms = Terms.of(sent)
         steps = [step for step in self._steps if step.operation in undo.operation.undoes]
@@ -218,6 +239,8 @@ class UndoMatcher:
             steps = [step for step in steps if _is_named(step, reference, terms)]
         else:
             steps = [step for step in steps if self._may_be_meant(step, undo, terms, reference)]
+        if COUNTER in undo.operation.traits:
+            steps = _reversed_by(sent, terms, steps)
         if not steps:
             return None
 
@@ -225,10 +248,17 @@ class UndoMatcher:
             row = rows.get(step.keys[-1]) if step.keys else None
             return row is not None and undo.operation.name not in row.get(PARTS_DONE, ())
 
+        # debit(300) -> ok; debit(300) -> timeout; credit(300). The saga only knows of the first debit.
+        latest = {repr(step.args): step for step in steps if is_in_doubt(step)}
+        unconfirmed = set(latest.values())
+
         def rank(match: StepMatch) -> tuple[object, ...]:
             step = match.step
             alike = None if reference.is_named else terms.likeness(step.terms)
-            detail = None if reference.is_named else likeness(step.fields, sent)
+            if match.measure is not None:
+                detail = (step not in unconfirmed, 0)
+            else:
+                detail = (True, 0) if reference.is_named else likeness(step.fields, sent)
             return alike, match.is_open, match.is_exact, bool(step.keys), detail
 
         matches = []
@@ -239,8 +269,13 @@ class UndoMatcher:
                 StepMatch(step, is_open(step), measure, terms.amounts.get(measure or "", 0), [], is_blind)
             )
         best = max(matches, key=rank)
-        others = (one for one in matches if one is not best and one.is_open and one.measure is not None)
-        return best._replace(others=[one.step for one in others if rank(one)[0] == rank(best)[0]])
+        account = [one for one in matches if one.measure and rank(one)[0] == rank(best)[0]]
+        others = [one for one in account if one is not best]
+        # A step's full amount may be for any equal step, and another amount for any, even a refused one.
+        return best._replace(
+            others=[one.step for one in others if one.is_open],
+            alternatives=tuple(one.step for one in others if one.is_whole or not best.is_whole),
+        )
 
     def _may_be_meant(self, step: ObservedStep, undo: Endpoint, terms: Terms, reference: Reference) -> bool:
         """Whether an undo that has no id of a step may be meant for this one."""
@@ -257,6 +292,27 @@ class UndoMatcher:
 
     # The reference
 
+    def note_row(self, key: str, row: Record) -> None:
+        """Note a row that a step has written."""
+        self._unclaimed[key] = row
+
+    def claim(self, undo: Endpoint, args: Record, parts_of: Callable[[str], Collection[str]]) -> None:
+        """Note that an undo was applied. `parts_of` returns the calls that compensate an operation.
+
+        take(40); give(4); give(40) -> lost; give(40). The first `give(40)` has the reference of the step
+        and the second has none, so they are two calls, although `give(4)` has taken back a part.
+        """
+        key = claimed_row(undo.operation, args, self._unclaimed)
+        if key is None:
+            return
+        row = self._unclaimed[key]
+        done = [*row.get(PARTS_DONE, ()), undo.operation.name]
+        if set(done).issuperset(parts_of(row["operation"])):
+            for other in self.rows_with(key):
+                self._unclaimed.pop(other, None)
+        else:
+            self._unclaimed[key] = {**row, PARTS_DONE: done}
+
     def is_amount(self, name: str) -> bool:
         """Whether a step has an amount of this name, so that the same argument of an undo holds no id."""
         return name in Terms.of({name: 0}).amounts and any(step.has_amount(name) for step in self._steps)
@@ -271,8 +327,8 @@ class UndoMatcher:
     ) -> Reference:
         """Return the reference of an undo that has no known id. `exchanges` are the calls so far."""
         values = dict(leaves(plain(fields)))
+        rows = rows if undo.operation.is_update else self._unclaimed
         steps = [row for row in rows.values() if row["operation"] in undo.operation.undoes]
-        steps = [row for row in steps if AMOUNT_LEFT not in row]
         if (unknown := self._unknown_id(steps, values, exchanges)) is not None:
             return Reference(unknown, is_named=True)
         if self._is_activities:
@@ -323,11 +379,33 @@ class UndoMatcher:
         return None if closest[REF] is None else str(closest[REF])
 
 
+def claimed_row(undo: Operation, args: Record, rows: _Rows) -> str | None:
+    """Return the key of the row to which the recorded reference of an undo points."""
+    ref = args[str(undo.ref)]
+    keys = [
+        key
+        for key, row in rows.items()
+        if row["operation"] in undo.undoes and row[REF] == ref and undo.name not in row.get(PARTS_DONE, ())
+    ]
+    if ref is None:  # only the arguments tell such rows apart
+        keys.sort(key=lambda key: likeness(rows[key]["arguments"], args))
+    return keys[-1] if keys else None
+
+
 def _is_named(step: ObservedStep, reference: Reference, undo: Terms) -> bool:
     """Whether an undo has the reference of a step. A refused `POST /accounts/7/debit` has it in its path."""
     if step.keys:
         return step.ref == reference.value
     return any(step.terms.names[path] == reference.value for path in undo.shared_names(step.terms))
+
+
+def _reversed_by(sent: object, terms: Terms, steps: list[ObservedStep]) -> list[ObservedStep]:
+    """Return the steps that a call of the same operation goes against, by its sign or another argument.
+
+    `post(300, kind="out")` is undone by `post(-300, kind="out")` or by `post(300, kind="in")`.
+    """
+    negated = [step for step in steps if terms.negates(step.terms)]
+    return negated or [step for step in steps if without_amounts(step.fields) != without_amounts(sent)]
 
 
 def _measure(step: ObservedStep, undo: Endpoint, terms: Terms) -> str | None:
