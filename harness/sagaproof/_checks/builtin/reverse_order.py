@@ -70,7 +70,7 @@ class ReverseOrder(Builtin):
                 continue
             is_invoked_first = earlier.undo.started < later.undo.started
             if is_invoked_first or _overtakes(history, earlier, later):
-                if _may_be_in_order(earlier, later):
+                if _may_be_in_order(history, earlier, later):
                     continue
                 if _are_of_one_turn(history, earlier.call, later.call):
                     continue
@@ -106,7 +106,7 @@ def _compensated_steps(history: History) -> list[_Compensated]:
     return list(steps.values())
 
 
-def _may_be_in_order(earlier: _Compensated, later: _Compensated) -> bool:
+def _may_be_in_order(history: History, earlier: _Compensated, later: _Compensated) -> bool:
     """Whether one of the two is a restore for several steps, and in order for one of them.
 
     After `status=pending`, a credit and `status=solved`, a single `status=open` may come first or last.
@@ -115,7 +115,10 @@ def _may_be_in_order(earlier: _Compensated, later: _Compensated) -> bool:
     assert later.undo.undoes is not None
     if not later.undo.sets_fields and earlier.call.index in later.undo.undoes.others:
         return True  # debit(300); debit(120) -> timeout; credit(300); credit(300). Both may be for the first.
-    last_of_earlier = max([earlier.call.index, *earlier.undo.undoes.others])
+    # An update that has changed nothing needs no restore. If it gets its own, no other one was for it.
+    others = earlier.undo.undoes.others
+    covered = [one for one in others if history.calls[one].effects or one not in history.undos_of]
+    last_of_earlier = max([earlier.call.index, *covered])
     return last_of_earlier > min([later.call.index, *later.undo.undoes.others])
 
 

@@ -73,7 +73,7 @@ def is_forced(history: History, effect: Effect, calls: Iterable[Call]) -> bool:
 
 def applied_again(history: History, call: Call) -> bool:
     """Return whether several attempts of a call took effect, even if the saga compensated all but one."""
-    if len(call.effects) < 2 or call.operation.bulk is not None:
+    if len(call.effects) < 2 or call.operation.bulk is not None or call.is_mark:
         return False
     return sum(not history.is_hollow(effect) for effect in call.effects) > 1
 
@@ -102,7 +102,8 @@ def _repetitions(history: History, calls: Iterable[Call]) -> Iterator[tuple[Arri
 
 def _counts(history: History, effect: Effect) -> bool:
     """Return whether an effect can be a duplicate: it is a step of the saga, and something of it remains."""
-    if effect.undoes is not None or effect.environment or history.is_hollow(effect):
+    is_reaction = effect.undoes is not None or history.calls[effect.call].is_mark
+    if is_reaction or effect.environment or history.is_hollow(effect):
         return False
     return effect.cls is EffectClass.IRREVERSIBLE or effect in history.residue
 

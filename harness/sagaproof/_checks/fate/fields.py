@@ -5,6 +5,7 @@ from __future__ import annotations
 from math import isclose
 from typing import NamedTuple
 
+from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.fate.record import Reason
 from sagaproof._model.changes import (
     Field,
@@ -53,7 +54,11 @@ def outcome_of_reactions(history: History, effect: Effect) -> FieldReason | None
         outcome = _of_counter(history, field) if is_counter else _of_value(history, field)
         if outcome is not None:
             return outcome
-    return None
+    # A restore has written back only some of the fields of an update.
+    partial = [
+        undo for undo in undos_for(history, effect) if any(one.undoes == effect.id for one in undo.effects)
+    ]
+    return FieldReason(Reason.UNDO_INCOMPLETE, partial[-1]) if partial else None
 
 
 def _of_value(history: History, field: Field) -> FieldReason | None:
@@ -65,8 +70,10 @@ def _of_value(history: History, field: Field) -> FieldReason | None:
         return FieldReason(Reason.UNDO_FAILED, last)
     values = [write.change.before for write in history.field_writes[field]]
     first_restore = next((call for call, change in reactions if is_back(values[0], change.after)), None)
-    if not last.is_mark and not last.effects and wanted.before != wanted.after:
-        return FieldReason(Reason.UNDO_INCOMPLETE, last)  # the service has ignored it
+    # HubSpot ignores an earlier stage unless the field is cleared first. Either call alone is half a restore.
+    is_ignored = wanted.after != wanted.before == _net(history, field).after
+    if is_ignored or (last.is_mark and wanted.after == ""):
+        return FieldReason(Reason.UNDO_INCOMPLETE, last)
     was_there = any(is_back(value, wanted.after) for value in values)
     if first_restore is not None and first_restore is not last and was_there:
         return FieldReason(Reason.RESTORED_TOO_EARLY, first_restore)

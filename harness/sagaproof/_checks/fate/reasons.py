@@ -170,9 +170,7 @@ def _own_reaction(history: History, effect: Effect) -> Why | None:
         return None
     # The restore of `solved` to `pending` times out, that to `open` succeeds, and then the first arrives.
     if history.is_late(effect):
-        return (
-            _unknown_outcome(call) if call.ok else _unknown_outcome(call)._replace(reason=Reason.UNDO_FAILED)
-        )
+        return _unknown_outcome(call)._replace(reason=Reason.UNDO_FAILED)
     if effect.undoes is None and any(one.by.id == effect.id for one in overwrites(history)):
         return Why(Reason.OVERWROTE, call, call.started)
     return None if effect.undoes is None else Why(Reason.UNDO_INCOMPLETE, call, call.started)

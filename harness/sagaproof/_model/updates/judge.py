@@ -78,7 +78,9 @@ class _Judge:
         matches = self._matches(write, write.sets)
         is_mock = bool(write.called.sets)
         may_restore = any(stacks.is_old_value(change, may_be_unknown=is_mock) for change in write.sets)
-        self._retries.link(write, may_restore=may_restore)
+        stretch = self._course.stretch_at(write.position)
+        parallel_turn = stretch if len(stretch.requests) > 1 else None
+        self._retries.link(write, may_restore=may_restore, parallel_turn=parallel_turn)
         if write.retries is not None:
             return
         role = (
@@ -92,7 +94,6 @@ class _Judge:
             # A step that changed nothing is dealt with now, and an equal restore is for an earlier one.
             stacks.remove(match for match in matches if all(one.effect is None for one in match.removed))
         if role.kind in {WriteKind.RESTORE, WriteKind.MARK}:
-            stretch = self._course.stretch_at(write.position)
             self._rolled_back.update((stretch, change.field) for change in write.sets)
 
     def apply(self, applied: Applied, *, is_own: bool) -> None:

@@ -113,10 +113,10 @@ def _requested(history: History, write: WriteAttempt, fields: list[Field]) -> tu
 
 def _named_values(arguments: Record) -> Iterator[tuple[str, Any]]:
     for name, value in arguments.items():
-        if isinstance(value, Mapping):
-            yield from _named_values(value)
-        else:
-            yield name, value
+        yield name, value
+        for inner in value if isinstance(value, list) else [value]:
+            if isinstance(inner, Mapping):
+                yield from _named_values(inner)
 
 
 class Retries:
@@ -128,12 +128,14 @@ class Retries:
         self._latest: dict[Hashable, WriteAttempt] = {}
         """The latest attempt on each field."""
 
-    def link(self, write: WriteAttempt, *, may_restore: bool) -> None:
+    def link(self, write: WriteAttempt, *, may_restore: bool, parallel_turn: Hashable) -> None:
         """Set `retries` of the next attempt. It `may_restore` if it asks for a value that its field had."""
         if write.operation.is_commit:
             return  # every commit is a call of its own
         places: list[Hashable] = [change.field for change in write.sets]
         places = places or [write.subject]
+        if parallel_turn is not None:  # another tool may set the same field between two attempts
+            places = [(parallel_turn, repr(request_of(write.operation, write.called.args)))]
         key = write.called.key
         earlier = None if key is None else self._by_key.get((write.operation.full, key))
         if earlier is None:
@@ -143,7 +145,7 @@ class Retries:
             write.call = earlier.call
         if key is not None:
             self._by_key.setdefault((write.operation.full, key), write)
-        self._latest.update(dict.fromkeys(places, write))
+        self._latest.update(dict.fromkeys([*places, *(change.field for change in write.sets)], write))
 
     def _failed_before(
         self, write: WriteAttempt, places: list[Hashable], *, may_restore: bool
