@@ -416,3 +416,16 @@ def test_a_flag_that_is_false_instead_of_null_hides_no_other_change():
             raise
 
     assert problems(with_rows(withdraw, "bank.pay_out.1=422")) == {"rows-left-behind"}
+
+
+def test_an_update_that_is_repeated_with_the_whole_saga_is_no_undo():
+    def saga(press):
+        press.get("j-1")
+        for _ in range(2):
+            press.take_paper()
+            press.update("j-1", status="printing")
+            with suppress(ToolError):
+                return press.start()
+        raise ToolError("the press is out of order")
+
+    assert problems(on_press(saga, "press.start.1=422")) == {"duplicate-write"}

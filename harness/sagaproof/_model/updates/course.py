@@ -22,7 +22,7 @@ from sagaproof._model.event import (
 )
 from sagaproof._model.history import Call, History
 from sagaproof._model.masking import mask
-from sagaproof._model.operation import Operation
+from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase
 from sagaproof._model.timestamps import without_timestamps
 from sagaproof._model.updates.writes import WriteAttempt, request_of
@@ -84,6 +84,27 @@ class Course:
             return False
         due.subtract(self._names(operation, args, write.sets))
         return True
+
+    def has_started_again(self, position: int) -> bool:
+        """Return whether the saga has reacted to the latest failure by repeating its work.
+
+        A mail fails, and the saga issues its credit, closes its ticket and sends the mail once more. The
+        update looks like a restore with the wrong value. The calls around it show that it is a step.
+        """
+        stretch = self.stretch_at(position)
+        failure = max((at for at in self._failures if stretch.began <= at < position), default=None)
+        if failure is None:
+            return False
+        before: set[Hashable] = set()
+        after: set[Hashable] = set()
+        for call in self._history.calls:
+            if call.sets_fields or call.phase is not Phase.FORWARD or call.operation.cls is EffectClass.READ:
+                continue
+            for arrival in call.arrivals:
+                if stretch.began <= arrival.position < stretch.ended:
+                    requests = before if arrival.position <= failure else after
+                    requests.add(self._masked(request_of(call.operation, arrival.called.args)))
+        return not before.isdisjoint(after)
 
     def may_set_back(self, position: int) -> bool:
         """Return whether setting an old value is a step at this position, although it is not due.

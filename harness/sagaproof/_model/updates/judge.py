@@ -22,7 +22,7 @@ from sagaproof._model.updates.assumptions import unknown_fields, with_assumed_va
 from sagaproof._model.updates.course import Course, Stretch
 from sagaproof._model.updates.roles import Judgement, WriteKind, WriteRole, rewritten
 from sagaproof._model.updates.stacks import Restoration, Stacks
-from sagaproof._model.updates.writes import Retries, WriteAttempt, changes_of, writes_of
+from sagaproof._model.updates.writes import Retries, WriteAttempt, changes_of, request_of, writes_of
 
 
 def judged(history: History, fault_free: History | None) -> History:
@@ -136,6 +136,8 @@ class _Judge:
             is_step = True
         elif matches:
             is_step = course.may_set_back(position)
+        elif self._repeats_step(write) and course.has_started_again(position):
+            is_step = True
         else:
             is_step = not course.is_after_failure(position) and not self._is_in_rollback(write)
         if not is_step:
@@ -147,6 +149,12 @@ class _Judge:
         if changed and changed <= {match.field for match in released}:
             return _role_of_reaction(released)._replace(kind=WriteKind.RELEASE)
         return WriteRole(WriteKind.STEP)
+
+    def _repeats_step(self, write: WriteAttempt) -> bool:
+        request = request_of(write.operation, write.called.args)
+        writes, roles = self._judgement.writes, self._judgement.roles
+        steps = (writes[call] for call, role in roles.items() if role.kind is WriteKind.STEP)
+        return any(request_of(step.operation, step.called.args) == request for step in steps)
 
     def _is_in_rollback(self, write: WriteAttempt) -> bool:
         """Return whether a restore has come before in the same stretch, although no call has failed."""
