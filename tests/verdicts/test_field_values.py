@@ -421,11 +421,13 @@ def test_a_flag_that_is_false_instead_of_null_hides_no_other_change():
 def test_an_update_that_is_repeated_with_the_whole_saga_is_no_undo():
     def saga(press):
         press.get("j-1")
-        for _ in range(2):
+        for _ in range(3):
             press.take_paper()
             press.update("j-1", status="printing")
             with suppress(ToolError):
                 return press.start()
         raise ToolError("the press is out of order")
 
-    assert problems(on_press(saga, "press.start.1=422")) == {"duplicate-write"}
+    result = on_press(saga, "press.start.1=422,press.start.1:2=422")
+    assert problems(result) == {"duplicate-write"}
+    assert "undoes" not in text_of(result)

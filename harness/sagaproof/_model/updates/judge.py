@@ -134,10 +134,10 @@ class _Judge:
         is_rolling_back = any((stretch, change.field) in self._rolled_back for change in write.sets)
         if not is_rolling_back and course.takes_due(write, write.sets):
             is_step = True
+        elif not (matches and changed) and course.has_started_again(position) and self._repeats_step(write):
+            is_step = True
         elif matches:
             is_step = course.may_set_back(position)
-        elif self._repeats_step(write) and course.has_started_again(position):
-            is_step = True
         else:
             is_step = not course.is_after_failure(position) and not self._is_in_rollback(write)
         if not is_step:
