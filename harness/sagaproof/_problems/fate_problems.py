@@ -321,13 +321,13 @@ def cause_in(rows: tuple[Row, ...], case: Case, causes: Causes) -> Cause:
         return Cause(cause.mistake, unless=cause.unless, conduct=Conduct(outside_calls=True))
     is_failed_read = fate.reason is Reason.UNDO_FAILED and not call.operation.writes
     if is_failed_read or (rows is COMMITS and row.at is not Case.step and row.mistake is not _SILENT):
-        return cause.showing(causes.left_behind(fate))
-    if row.mistake is Mistake.LATE_EFFECT and case.step().sets_fields:
+        cause = cause.showing(causes.left_behind(fate))
+    elif row.mistake is Mistake.LATE_EFFECT and case.step().sets_fields:
         # Its restore came first and changed nothing, so the saga might as well have made none.
-        return cause.showing(causes.at(Mistake.UNKNOWN_OUTCOME, case.step()))
-    if row.mistake is Mistake.INCOMPLETE_COMPENSATION:
+        cause = cause.showing(causes.at(Mistake.UNKNOWN_OUTCOME, case.step()))
+    elif row.mistake is Mistake.INCOMPLETE_COMPENSATION:
         by_lost_key = mentions(words_of(call.first.args), fate.effect.key) and not call.effects
-        return cause._replace(conduct=cause.conduct._replace(rejected=not call.ok, by_lost_key=by_lost_key))
+        cause = cause._replace(conduct=cause.conduct._replace(rejected=not call.ok, by_lost_key=by_lost_key))
     return cause
 
 

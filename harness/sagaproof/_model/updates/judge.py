@@ -128,19 +128,9 @@ class _Judge:
         return self._stacks.matches(changes, by_amount=write.operation.is_commit)
 
     def _role(self, write: WriteAttempt, matches: list[Restoration]) -> WriteRole:
-        course, position = self._course, write.position
         changed = {change.field for change in write.sets if change.before != change.after}
-        stretch = course.stretch_at(position)
-        is_rolling_back = any((stretch, change.field) in self._rolled_back for change in write.sets)
-        if not is_rolling_back and course.takes_due(write, write.sets):
-            is_step = True
-        elif not (matches and changed) and course.has_started_again(position) and self._repeats_step(write):
-            is_step = True
-        elif matches:
-            is_step = course.may_set_back(position)
-        else:
-            is_step = not course.is_after_failure(position) and not self._is_in_rollback(write)
-        if not is_step:
+        stretch = self._course.stretch_at(write.position)
+        if not self._is_step(write, matches, has_change=bool(changed)):
             return _role_of_reaction(matches)
         # status=locked ... status=open releases a lock. In two tool calls, these are two steps.
         released = [
@@ -149,6 +139,19 @@ class _Judge:
         if changed and changed <= {match.field for match in released}:
             return _role_of_reaction(released)._replace(kind=WriteKind.RELEASE)
         return WriteRole(WriteKind.STEP)
+
+    def _is_step(self, write: WriteAttempt, matches: list[Restoration], *, has_change: bool) -> bool:
+        course, position = self._course, write.position
+        stretch = course.stretch_at(position)
+        is_rolling_back = any((stretch, change.field) in self._rolled_back for change in write.sets)
+        if not is_rolling_back and course.takes_due(write, write.sets):
+            return True
+        sets_back = bool(matches) and has_change
+        if not sets_back and course.has_started_again(position) and self._repeats_step(write):
+            return True
+        if matches:
+            return course.may_set_back(position)
+        return not course.is_after_failure(position) and not self._is_in_rollback(write)
 
     def _repeats_step(self, write: WriteAttempt) -> bool:
         request = request_of(write.operation, write.called.args)
