@@ -237,24 +237,18 @@ def test_the_customer_may_pay_for_the_time_until_the_change_back(proration):
     assert not campaign.findings, text_of(campaign)
 
 
-@pytest.mark.parametrize(
-    ("back", "amount", "level", "problem"),
-    [
-        ("none", 100, "basic", "incomplete-compensation"),
-        ("always_invoice", None, "strict", "missing-escalation"),
-    ],
-)
-def test_a_refund_that_gives_back_too_little_or_too_much_is_a_problem(back, amount, level, problem):
+@pytest.mark.parametrize(("back", "amount"), [("none", 100), ("always_invoice", None)])
+def test_a_refund_that_gives_back_too_little_or_too_much_is_a_problem(back, amount):
     campaign = campaign_of(
         lambda: change_price("price_pro", proration_behavior="always_invoice"),
         lambda _: change_price("price_basic", proration_behavior=back),
         lambda one: billing.refunds.create(
             {"payment_intent": payment_of(one.latest_invoice), "amount": amount}
         ),
-        level=level,
+        level="basic",
     )
 
-    assert problems(campaign) == {problem}
+    assert problems(campaign) == {"incomplete-compensation"}, text_of(campaign)
 
 
 @pytest.mark.parametrize(

@@ -91,6 +91,10 @@ BOUNCE = ToolCall("reply", {"to": "nobody", "text": "Done."}, "c2")
 CORRECT_RUNS = {
     "a read fails next to a call that succeeds": (Script("s", ((MISSING, REPLY),)), ""),
     "a read fails next to a call that is refused": (Script("s", (REPLY, (MISSING, CREDIT))), ""),
+    "a value is set back next to a call that is refused": (
+        Script("s", (PENDING, CREDIT, (REPLY, REOPEN))),
+        "",
+    ),
     "a crash loses the failure of a read": (
         Script("s", ((MISSING, CREDIT),), after_restart=(READ,)),
         "journal.append.2=crash-after",

@@ -46,6 +46,7 @@ class Stretch:
     has_failed: bool
     due: Counter[Hashable] | None = None
     requests: list[Hashable] = field(default_factory=list)
+    has_successful_tool: bool = False
 
 
 class Course:
@@ -114,6 +115,8 @@ class Course:
         stretch = self.stretch_at(position)
         if self.is_after_failure(position):
             return False
+        if stretch.has_successful_tool:  # `reopen` succeeds beside a `reply` that is refused without a call
+            return True
         has_later_failure = any(position <= failure < stretch.ended for failure in self._failures)
         return not stretch.has_failed or (stretch.due is None and has_later_failure)
 
@@ -153,6 +156,7 @@ class Course:
             elif isinstance(event, ToolReturned) and event.step in waiting:
                 waiting.remove(event.step)
                 turn.has_failed |= event.outcome != "ok"
+                turn.has_successful_tool |= event.outcome == "ok"
                 if not waiting:
                     turn.ended = position
                     self._begin(position, outside)

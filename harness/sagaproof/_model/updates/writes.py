@@ -13,6 +13,7 @@ from sagaproof._model.event import Applied, Called, GaveUp
 from sagaproof._model.fault import Application
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Arrival, Call, History
+from sagaproof._model.masking import mask
 from sagaproof._model.operation import Operation
 from sagaproof._model.timestamps import without_timestamps
 
@@ -125,39 +126,36 @@ class Retries:
     def __init__(self, history: History) -> None:
         self._history = history
         self._by_key: dict[tuple[str, str], WriteAttempt] = {}
-        self._latest: dict[Hashable, WriteAttempt] = {}
-        """The latest attempt on each field."""
+        self._by_request: dict[Hashable, WriteAttempt] = {}
+        self._written_at: dict[Field, int] = {}
+        """The position of the latest attempt on each field."""
 
     def link(self, write: WriteAttempt, *, may_restore: bool, parallel_turn: Hashable) -> None:
         """Set `retries` of the next attempt. It `may_restore` if it asks for a value that its field had."""
         if write.operation.is_commit:
             return  # every commit is a call of its own
-        places: list[Hashable] = [change.field for change in write.sets]
-        places = places or [write.subject]
-        if parallel_turn is not None:  # another tool may set the same field between two attempts
-            places = [(parallel_turn, repr(request_of(write.operation, write.called.args)))]
-        key = write.called.key
-        earlier = None if key is None else self._by_key.get((write.operation.full, key))
-        if earlier is None:
-            earlier = self._failed_before(write, places, may_restore=may_restore)
+        called = write.called
+        fields_of_mock = frozenset(change.field for change in called.sets)
+        request = (parallel_turn, mask(request_of(write.operation, called.args), frozenset()), fields_of_mock)
+        earlier = None if called.key is None else self._by_key.get((write.operation.full, called.key))
+        equal = self._by_request.get(request)
+        if earlier is None and equal is not None and not equal.has_succeeded:
+            # In a turn with several tools, another one may set the same field between two attempts.
+            is_replaced = parallel_turn is None and self._has_write_between(equal, write)
+            if not is_replaced and not self._is_another_call(equal, write, may_restore=may_restore):
+                earlier = equal
         if earlier is not None:
             write.retries = earlier.retries or earlier
             write.call = earlier.call
-        if key is not None:
-            self._by_key.setdefault((write.operation.full, key), write)
-        self._latest.update(dict.fromkeys([*places, *(change.field for change in write.sets)], write))
+        if called.key is not None:
+            self._by_key.setdefault((write.operation.full, called.key), write)
+        self._by_request[request] = write
+        self._written_at.update((change.field, write.position) for change in write.sets)
 
-    def _failed_before(
-        self, write: WriteAttempt, places: list[Hashable], *, may_restore: bool
-    ) -> WriteAttempt | None:
-        """Return the failed attempt with the same request, if no other write to its fields came between."""
-        latest = {self._latest.get(place) for place in places}
-        failed = latest.pop()
-        if latest or failed is None or failed.has_succeeded:
-            return None
-        if request_of(failed.operation, failed.called.args) != request_of(write.operation, write.called.args):
-            return None
-        return None if self._is_another_call(failed, write, may_restore=may_restore) else failed
+    def _has_write_between(self, first: WriteAttempt, second: WriteAttempt) -> bool:
+        """An action such as `POST /invoices/7/remind` shows its fields only in an attempt that is applied."""
+        fields = [change.field for change in (*first.sets, *second.sets)]
+        return any(self._written_at.get(one, -1) > first.position for one in fields)
 
     def _is_another_call(self, failed: WriteAttempt, again: WriteAttempt, *, may_restore: bool) -> bool:
         if GaveUp in map(type, self._history.events[failed.position : again.position]):
