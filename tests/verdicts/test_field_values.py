@@ -431,3 +431,19 @@ def test_an_update_that_is_repeated_with_the_whole_saga_is_no_undo():
     result = on_press(saga, "press.start.1=422,press.start.1:2=422")
     assert problems(result) == {"duplicate-write"}
     assert "undoes" not in text_of(result)
+
+
+def test_a_restore_that_is_sent_again_after_a_rejection_is_one_call():
+    def saga(press):
+        press.get("j-1")
+        press.update("j-1", status="printing")
+        try:
+            return press.start()
+        except ToolError:
+            try:
+                press.update("j-1", status="queued")
+            except ToolError:
+                press.update("j-1", status="queued")
+        raise ToolError("the job was not printed")
+
+    assert problems(on_press(saga, "press.start.1=422,press.undo_update.1=422", "strict")) == {"blind-retry"}

@@ -93,7 +93,8 @@ class _Judge:
         else:
             # A step that changed nothing is dealt with now, and an equal restore is for an earlier one.
             stacks.remove(match for match in matches if all(one.effect is None for one in match.removed))
-        if role.kind in {WriteKind.RESTORE, WriteKind.MARK}:
+        write.is_reaction = role.kind in {WriteKind.RESTORE, WriteKind.MARK}
+        if write.is_reaction:
             self._rolled_back.update((stretch, change.field) for change in write.sets)
 
     def apply(self, applied: Applied, *, is_own: bool) -> None:

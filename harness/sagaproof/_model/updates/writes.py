@@ -30,6 +30,8 @@ class WriteAttempt:
     sets: tuple[FieldChange, ...] = ()
     retries: WriteAttempt | None = None
     """The first attempt of its call, if it is a later one."""
+    is_reaction: bool = False
+    """Whether its call has been judged a restore or a mark."""
     call: int = field(init=False)
     """The position of the first attempt of its call."""
 
@@ -146,7 +148,7 @@ class Retries:
                 earlier = equal
         if earlier is not None:
             write.retries = earlier.retries or earlier
-            write.call = earlier.call
+            write.call, write.is_reaction = earlier.call, earlier.is_reaction
         if called.key is not None:
             self._by_key.setdefault((write.operation.full, called.key), write)
         self._by_request[request] = write
@@ -163,8 +165,9 @@ class Retries:
         # status=open with the key `step-2` fails, and status=open with the key `undo-1` follows.
         if failed.called.key != again.called.key and (may_restore or self._overlap(failed, again)):
             return True
-        # status=open times out, status=open succeeds, and the saga raises the timeout all the same.
-        return may_restore and again.has_succeeded and self._ends_saga(failed, again)
+        # The step status=open times out, status=open succeeds, and the saga raises the timeout all the same.
+        may_be_rollback = may_restore and again.has_succeeded and not failed.is_reaction
+        return may_be_rollback and self._ends_saga(failed, again)
 
     def _overlap(self, first: WriteAttempt, second: WriteAttempt) -> bool:
         """Return whether an attempt was still under way, as that of an equal tool call in one turn is."""
