@@ -48,6 +48,11 @@ class Stretch:
     requests: list[Hashable] = field(default_factory=list)
     has_successful_tool: bool = False
 
+    @property
+    def is_parallel(self) -> bool:
+        """Whether it is a turn with several tool calls, whose writes may come in any order."""
+        return len(self.requests) > 1
+
 
 class Course:
     """Says of each write whether the saga would also have made it if nothing had gone wrong."""

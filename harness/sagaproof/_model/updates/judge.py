@@ -79,7 +79,7 @@ class _Judge:
         is_mock = bool(write.called.sets)
         may_restore = any(stacks.is_old_value(change, may_be_unknown=is_mock) for change in write.sets)
         stretch = self._course.stretch_at(write.position)
-        parallel_turn = stretch if len(stretch.requests) > 1 else None
+        parallel_turn = stretch if stretch.is_parallel else None
         self._retries.link(write, may_restore=may_restore, parallel_turn=parallel_turn)
         if write.retries is not None:
             return
@@ -137,7 +137,7 @@ class _Judge:
         released = [
             one for one in matches if one.target.effect is not None and one.target.call >= stretch.began
         ]
-        if changed and changed <= {match.field for match in released}:
+        if changed and not stretch.is_parallel and changed <= {match.field for match in released}:
             return _role_of_reaction(released)._replace(kind=WriteKind.RELEASE)
         return WriteRole(WriteKind.STEP)
 
