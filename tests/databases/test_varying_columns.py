@@ -87,7 +87,7 @@ def test_a_varying_value_is_left_behind_unless_it_is_restored(sqlite_file, kind,
 def test_a_third_id_restores_nothing(sqlite_file, is_ignored):
     ignore = ["rooms.guest_id"] * is_ignored
     test = booking(sqlite_file, "guest_id", new_id, new_id, lambda _old: new_id(), ignore=ignore)
-    assert problems(explored(test)) == (set() if is_ignored else LEFT)
+    assert problems(explored(test)) == (set() if is_ignored else {"ineffective-compensation"})
 
 
 @pytest.mark.parametrize(
