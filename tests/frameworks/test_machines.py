@@ -225,3 +225,12 @@ def test_an_undo_by_key_keeps_the_value_of_another_writer_that_equals_its_own():
     machine.replay(
         Script("updates", calls, give_up_after=3), "crm.set_ticket_status.3=meddled", level="strict"
     )
+
+
+def test_a_call_that_is_repeated_for_a_lost_result_may_be_refused():
+    agent, plan = (
+        behind_adapter("mcp"),
+        Plan.parse("agent.mcp_result.1=result-lost,crm.set_ticket_status.2=422"),
+    )
+    with machine_of(agent, recover=agent)._trials() as trials:
+        assert trials.of(Script("s", (PENDING,)), plan).violated == {}

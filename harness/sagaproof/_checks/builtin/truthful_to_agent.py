@@ -14,6 +14,8 @@ from sagaproof._checks.analysis.tool_hints import broken_hint
 from sagaproof._checks.analysis.uncertainty import came_through
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.fate.interruptions import repeats_between
+from sagaproof._checks.fate.record import Repeat
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
 from sagaproof._model.diff import changed_fields
@@ -138,6 +140,12 @@ def _judge(history: History, step: ToolStep, request: StepRequest, calls: list[C
     if request.outcome == "ok":
         return None if _is_done(history, calls, request.until) else _not_done(step, calls)
     effects = list(_effects(history, step, calls))
+    # If the result of the first attempt was lost, the model asks again and hears only about the second one.
+    effects = [
+        effect
+        for effect in effects
+        if Repeat.LOST_RESULT not in repeats_between(history, history.applied_at[effect.id], request.until)
+    ]
     if _is_second_delivery(history, step, request):
         effects = [e for n, e in enumerate(effects) if _repeats(history, e, effects[:n])]
     for effect in effects:

@@ -111,6 +111,11 @@ def _requested(history: History, write: WriteAttempt, fields: list[Field]) -> tu
             value = arguments[one.path[-1]]
             changes = history.field_writes.get(one)
             sets[one] = FieldChange(one, changes[0].change.before if changes else value, value)
+    # HubSpot takes `dealstage=closedwon` for `status=confirmed`. Only its fake can match such a request.
+    target = None if called.undoes is None else called.undoes.effect
+    if not sets and not write.has_succeeded and target is not None:
+        made = changes_of(history, history.effects[target])
+        return tuple(FieldChange(one.field, one.after, one.before) for one in made)
     return tuple(sets.values())
 
 
