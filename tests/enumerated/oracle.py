@@ -54,7 +54,7 @@ def verdict_of(steps, style, gives_up, traits):
     if traits.has_rows and steps[-1] == PIVOT:
         # Rows that are complete may stay if only the mail about them fails.
         allowed, differs_for_rows = allowed | {PASS}, True
-    if sets_back_after_pivot(steps):
+    if sets_back_after_pivot(steps) and not gives_up:
         # On a service, such a status is a lock that a function has to release. A row may be a pending one.
         allowed, differs_for_rows = allowed | {MISSING}, traits.has_rows
     return Verdict(allowed, differs_for_rows)

@@ -447,3 +447,25 @@ def test_a_restore_that_is_sent_again_after_a_rejection_is_one_call():
         raise ToolError("the job was not printed")
 
     assert problems(on_press(saga, "press.start.1=422,press.undo_update.1=422", "strict")) == {"blind-retry"}
+
+
+@pytest.mark.parametrize(("is_in_order", "expected"), [(True, set()), (False, {"wrong-compensation-order"})])
+def test_a_step_that_sets_the_first_value_again_is_undone_in_its_turn(is_in_order, expected):
+    def saga(press):
+        press.get("j-1")
+        press.update("j-1", status="printing")
+        press.update("j-1", status="queued")
+        roll = press.take_paper()
+        try:
+            press.start()
+        except ToolError:
+            if is_in_order:
+                press.return_paper(roll["id"])
+            press.update("j-1", status="printing")
+            press.update("j-1", status="queued")
+            if not is_in_order:
+                press.return_paper(roll["id"])
+            raise
+
+    result = on_press(saga, "press.start.1=422")
+    assert problems(result) == expected, text_of(result)

@@ -94,6 +94,11 @@ class _Compensated(NamedTuple):
     call: Call
     undo: Call
 
+    @property
+    def other_targets(self) -> tuple[int, ...]:
+        """The other calls for which the undo may be meant."""
+        return () if self.undo.undoes is None else self.undo.undoes.others
+
 
 def _compensated_steps(history: History) -> list[_Compensated]:
     steps: dict[int, _Compensated] = {}
@@ -103,7 +108,26 @@ def _compensated_steps(history: History) -> list[_Compensated]:
             continue
         if any(one.undoes is None and not history.is_hollow(one) for one in history.calls[target].effects):
             steps[target] = _Compensated(history.calls[target], undo)
-    return list(steps.values())
+    return [*steps.values(), *_reverted_releases(history)]
+
+
+def _reverted_releases(history: History) -> Iterator[_Compensated]:
+    """Yield each step that has set a value back, with the write of the rollback that reverts it.
+
+    After the steps `assignee=bo` and `assignee=ada`, the field is as it began, and needs no restore. If the
+    rollback sets `bo` and then `ada` all the same, it has to do so in their turn.
+    """
+    marks = [call for call in history.calls if call.is_mark and not call.operation.is_commit]
+    for release in reversed(history.calls if marks else ()):
+        if not (release.sets_fields and release.effects and history.is_routine(release)):
+            continue
+        replaced = [(change.field, change.before) for change in release.first.sets]
+        for mark in marks:
+            is_opposite = any((change.field, change.after) in replaced for change in mark.first.sets)
+            if is_opposite and mark.started > release.started:
+                marks.remove(mark)
+                yield _Compensated(release, mark)
+                break
 
 
 def _may_be_in_order(history: History, earlier: _Compensated, later: _Compensated) -> bool:
@@ -111,15 +135,13 @@ def _may_be_in_order(history: History, earlier: _Compensated, later: _Compensate
 
     After `status=pending`, a credit and `status=solved`, a single `status=open` may come first or last.
     """
-    assert earlier.undo.undoes is not None
-    assert later.undo.undoes is not None
-    if not later.undo.sets_fields and earlier.call.index in later.undo.undoes.others:
+    if not later.undo.sets_fields and earlier.call.index in later.other_targets:
         return True  # debit(300); debit(120) -> timeout; credit(300); credit(300). Both may be for the first.
     # An update that has changed nothing needs no restore. If it gets its own, no other one was for it.
-    others = earlier.undo.undoes.others
+    others = earlier.other_targets
     covered = [one for one in others if history.calls[one].effects or one not in history.undos_of]
     last_of_earlier = max([earlier.call.index, *covered])
-    return last_of_earlier > min([later.call.index, *later.undo.undoes.others])
+    return last_of_earlier > min([later.call.index, *later.other_targets])
 
 
 def _is_ordered(earlier: _Compensated, later: _Compensated) -> bool:
