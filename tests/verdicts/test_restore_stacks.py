@@ -57,6 +57,8 @@ SAMPLE = (
     "pending pending credit open",
     "pending open open solved",
     "pending open pending open",
+    "pending open pending solved",
+    "pending credit open solved",
 )
 
 
@@ -70,20 +72,59 @@ def test_a_correct_stack_passes(steps, has_keys):
 @pytest.mark.enumeration
 @pytest.mark.parametrize("has_keys", [True, False])
 def test_every_correct_stack_of_four_steps_passes(has_keys):
-    for rest in itertools.product(["open", "pending", "solved", CREDIT], repeat=3):
-        steps = ("pending", *rest)
-        if steps.count(CREDIT) < 2:  # without keys, two equal credits are a duplicate
+    for steps in itertools.product(["open", "pending", "solved", CREDIT], repeat=4):
+        # Without keys, two equal credits are a duplicate. `solved` first would only mirror `pending` first.
+        if steps.count(CREDIT) < 2 and steps[0] != "solved":
             assert (steps, problems_of(steps, has_keys=has_keys)) == (steps, set())
 
 
 @pytest.mark.parametrize(
-    "steps", ["pending open solved", "pending pending solved", "pending solved open", "credit open pending"]
+    "steps",
+    [
+        "pending open solved",
+        "pending pending solved",
+        "pending solved open",
+        "credit open pending",
+        "pending credit solved",
+        "open pending credit solved",
+        "pending solved credit open",
+    ],
 )
 @pytest.mark.parametrize(
     ("bug", "expected"), [("order", "wrong-compensation-order"), ("swallow", "silent-compensation-failure")]
 )
 def test_a_bug_in_such_a_stack_is_the_only_problem(steps, bug, expected):
     assert problems_of(steps.split(), bug=bug) == {expected}
+
+
+@pytest.mark.parametrize(
+    ("rollback", "expected"),
+    [
+        ("credit status", set()),
+        ("status credit status", set()),
+        ("status credit", {"wrong-compensation-order"}),
+        ("status status credit", {"wrong-compensation-order"}),
+    ],
+)
+def test_the_restore_for_a_refused_step_does_not_stand_in_for_that_of_an_earlier_one(rollback, expected):
+    @explore(level="basic")
+    def test(world):
+        world.billing.add_customer("cus_7")
+        world.crm.add_ticket("9104", status="open")
+        billing, crm = world.direct.billing, world.direct.crm
+        crm.set_ticket_status(ticket_id="9104", status="pending")
+        credit = billing.issue_credit(customer="cus_7", amount=100)
+        try:
+            crm.set_ticket_status(ticket_id="9104", status="solved")
+        except ToolError:
+            for undo in rollback.split():
+                if undo == CREDIT:
+                    billing.reverse_credit(credit_id=credit["id"])
+                else:
+                    crm.set_ticket_status(ticket_id="9104", status="open")
+            raise
+
+    assert problems(explored(test, "crm.set_ticket_status.2=422")) == expected
 
 
 @pytest.mark.parametrize("steps", ["credit pending open solved", "pending credit open solved"])

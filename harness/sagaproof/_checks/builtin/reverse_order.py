@@ -7,6 +7,7 @@ from itertools import combinations, pairwise
 from typing import NamedTuple
 
 from sagaproof._checks.analysis.agent_steps import steps_of
+from sagaproof._checks.analysis.possible_steps import possible_steps
 from sagaproof._checks.analysis.uncertainty import is_seen_absent
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
@@ -62,23 +63,50 @@ class ReverseOrder(Builtin):
                 return _restored_too_early(history, fate.cause, fate.effect)
         if len(history.compensations) < 2:
             return NOT_REACHED
-        steps = _compensated_steps(history)
-        steps.sort(key=lambda step: step.call.started)
+        steps = sorted(self._compensated_steps(history), key=lambda step: step.call.started)
         reached = False
         for earlier, later in combinations(steps, 2):
-            if not _is_ordered(earlier, later) or self._is_free(earlier.call, later.call):
-                continue
-            is_invoked_first = earlier.undo.started < later.undo.started
-            if is_invoked_first or _overtakes(history, earlier, later):
-                if _may_be_in_order(history, earlier, later):
-                    continue
-                if _are_of_one_turn(history, earlier.call, later.call):
-                    continue
-                if _is_resumed_after(history, earlier.call, later.call):
-                    continue
-                return _out_of_order(earlier, later, is_invoked_first=is_invoked_first)
-            reached = True
+            if self._is_out_of_order(history, earlier, later):
+                return _out_of_order(earlier, later)
+            if self._has_order(earlier, later) and later.undo.started < earlier.undo.started:
+                reached = True
         return HELD if reached else NOT_REACHED
+
+    def _compensated_steps(self, history: History) -> list[_Compensated]:
+        """Give each compensation the latest of its possible steps that keeps the order, if there is one.
+
+        After `status=pending`, a credit and `status=solved`, a single `status=open` may come first or last.
+        """
+        steps: dict[int, _Compensated] = {}
+        for undo, possible in possible_steps(history):
+            free = [_Compensated(call, undo) for call in possible if call.index not in steps]
+            fitting = [step for step in free if self._fits(history, step, steps.values())]
+            if fitting:
+                chosen = max(fitting, key=lambda step: step.call.started)
+            elif not free or (len(free) < len(possible) and not undo.sets_fields):
+                # debit(300); debit(120) -> timeout; credit(300); credit(300). Both are for the first.
+                continue
+            else:
+                chosen = free[0]
+            steps[chosen.call.index] = chosen
+        return list(steps.values())
+
+    def _fits(self, history: History, step: _Compensated, others: Iterable[_Compensated]) -> bool:
+        return not any(
+            self._is_out_of_order(history, step, other) or self._is_out_of_order(history, other, step)
+            for other in others
+        )
+
+    def _is_out_of_order(self, history: History, earlier: _Compensated, later: _Compensated) -> bool:
+        if not self._has_order(earlier, later):
+            return False
+        if later.undo.started < earlier.undo.started and not _overtakes(history, earlier, later):
+            return False
+        is_one_turn = _are_of_one_turn(history, earlier.call, later.call)
+        return not is_one_turn and not _is_resumed_after(history, earlier.call, later.call)
+
+    def _has_order(self, earlier: _Compensated, later: _Compensated) -> bool:
+        return _is_ordered(earlier, later) and not self._is_free(earlier.call, later.call)
 
     def _is_free(self, one: Call, other: Call) -> bool:
         a, b = one.operation.full, other.operation.full
@@ -89,59 +117,10 @@ class ReverseOrder(Builtin):
 
 
 class _Compensated(NamedTuple):
-    """A forward call that was applied, and the first call that tried to compensate it."""
+    """A step, and the first call that tried to compensate it."""
 
     call: Call
     undo: Call
-
-    @property
-    def other_targets(self) -> tuple[int, ...]:
-        """The other calls for which the undo may be meant."""
-        return () if self.undo.undoes is None else self.undo.undoes.others
-
-
-def _compensated_steps(history: History) -> list[_Compensated]:
-    steps: dict[int, _Compensated] = {}
-    for undo in history.compensations:
-        target = None if undo.undoes is None else undo.undoes.call
-        if target is None or target in steps or history.calls[target].is_mark:
-            continue
-        if any(one.undoes is None and not history.is_hollow(one) for one in history.calls[target].effects):
-            steps[target] = _Compensated(history.calls[target], undo)
-    return [*steps.values(), *_reverted_releases(history)]
-
-
-def _reverted_releases(history: History) -> Iterator[_Compensated]:
-    """Yield each step that has set a value back, with the write of the rollback that reverts it.
-
-    After the steps `assignee=bo` and `assignee=ada`, the field is as it began, and needs no restore. If the
-    rollback sets `bo` and then `ada` all the same, it has to do so in their turn.
-    """
-    marks = [call for call in history.calls if call.is_mark and not call.operation.is_commit]
-    for release in reversed(history.calls if marks else ()):
-        if not (release.sets_fields and release.effects and history.is_routine(release)):
-            continue
-        replaced = [(change.field, change.before) for change in release.first.sets]
-        for mark in marks:
-            is_opposite = any((change.field, change.after) in replaced for change in mark.first.sets)
-            if is_opposite and mark.started > release.started:
-                marks.remove(mark)
-                yield _Compensated(release, mark)
-                break
-
-
-def _may_be_in_order(history: History, earlier: _Compensated, later: _Compensated) -> bool:
-    """Whether one of the two is a restore for several steps, and in order for one of them.
-
-    After `status=pending`, a credit and `status=solved`, a single `status=open` may come first or last.
-    """
-    if not later.undo.sets_fields and earlier.call.index in later.other_targets:
-        return True  # debit(300); debit(120) -> timeout; credit(300); credit(300). Both may be for the first.
-    # An update that has changed nothing needs no restore. If it gets its own, no other one was for it.
-    others = earlier.other_targets
-    covered = [one for one in others if history.calls[one].effects or one not in history.undos_of]
-    last_of_earlier = max([earlier.call.index, *covered])
-    return last_of_earlier > min([later.call.index, *later.other_targets])
 
 
 def _is_ordered(earlier: _Compensated, later: _Compensated) -> bool:
@@ -224,11 +203,16 @@ def _restored_too_early(history: History, restore: Call, effect: Effect) -> Verd
     )
 
 
-def _out_of_order(earlier: _Compensated, later: _Compensated, *, is_invoked_first: bool) -> Verdict:
-    first, second = earlier.call.effects[0], later.call.effects[0]
+def _out_of_order(earlier: _Compensated, later: _Compensated) -> Verdict:
+    first, second = _step_text(earlier.call), _step_text(later.call)
+    is_invoked_first = earlier.undo.started < later.undo.started
     how = "was called before {}" if is_invoked_first else "took effect while {} was still retrying"
     return violated(
-        f"{effect_text(first)} was compensated before the later step {effect_text(second)}",
+        f"{first} was compensated before the later step {second}",
         because=f"{call_at(earlier.undo)} {how.format(call_at(later.undo))}",
         calls=[earlier.undo.index, later.undo.index],
     )
+
+
+def _step_text(step: Call) -> str:
+    return effect_text(step.effects[0]) if step.effects else call_at(step)

@@ -69,7 +69,8 @@ def _of_value(history: History, field: Field) -> FieldReason | None:
     if not last.ok:
         return FieldReason(Reason.UNDO_FAILED, last)
     values = [write.change.before for write in history.field_writes[field]]
-    first_restore = next((call for call, change in reactions if is_back(values[0], change.after)), None)
+    candidates = reactions + _steps_after_failure(history, field)
+    first_restore = next((call for call, change in candidates if is_back(values[0], change.after)), None)
     # HubSpot ignores an earlier stage unless the field is cleared first. Either call alone is half a restore.
     is_ignored = wanted.after != wanted.before == _net(history, field).after
     if is_ignored or (last.is_mark and wanted.after == ""):
@@ -158,3 +159,13 @@ def _reactions(history: History, field: Field) -> list[tuple[Call, FieldChange]]
             if change.field == field:
                 found = [] if _is_step(history, call) else [*found, (call, change)]
     return found
+
+
+def _steps_after_failure(history: History, field: Field) -> list[tuple[Call, FieldChange]]:
+    """Return the steps on a field that follow the failure of a call.
+
+    If the saga's last step is `status=open`, a restore to `open` cannot be told from that step.
+    """
+    failure = next((call.started for call in history.calls if not call.ok), len(history.events))
+    steps = (call for call in history.calls if call.ok and call.started > failure and _is_step(history, call))
+    return [(call, change) for call in steps for change in call.first.sets if change.field == field]

@@ -1,0 +1,74 @@
+"""List the steps for which a compensation may be meant. A value or an amount may fit more than one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from sagaproof._model.changes import is_back
+from sagaproof._model.history import Call, History
+from sagaproof._model.point import Phase
+
+
+def possible_steps(history: History) -> Iterator[tuple[Call, list[Call]]]:
+    """Yield each call of a rollback that has to come in its turn, with its steps, the most likely first.
+
+    That leaves out a second call for the same step, and a call for a step that has changed nothing.
+    """
+    compensations = {undo.index for undo in history.compensations}
+    seen: set[int] = set()
+    for undo in history.calls:
+        if undo.is_mark and undo.effects:
+            # After the steps `assignee=bo` and `assignee=ada`, the field is as it began.
+            # If the rollback sets `bo` and then `ada` all the same, it has to do so in their turn.
+            steps = _steps_that_replaced(history, undo)
+            if any(history.is_routine(step) for step in steps):
+                yield undo, steps
+        elif undo.index in compensations and undo.undoes is not None and undo.undoes.call is not None:
+            target = history.calls[undo.undoes.call]
+            if target.index in seen or target.is_mark or not _has_changed(history, target):
+                continue
+            seen.add(target.index)
+            others = [history.calls[index] for index in undo.undoes.others]
+            if undo.sets_fields and not _is_sent_again(history, undo):
+                # status=pending; a credit; status=solved -> 422. The only status=open is for the first step.
+                others = [step for step in others if step.effects]
+            others += _steps_that_replaced(history, undo)
+            # A step that has changed nothing needs no undo. If it gets its own, no other one was for it.
+            others = [step for step in others if step.effects or step.index not in history.undos_of]
+            yield undo, [target, *others]
+
+
+def _has_changed(history: History, step: Call) -> bool:
+    return any(effect.undoes is None and not history.is_hollow(effect) for effect in step.effects)
+
+
+def _is_sent_again(history: History, restore: Call) -> bool:
+    """Return whether the rollback comes back to the same value after it has compensated something else."""
+    values = [(change.field, change.after) for change in restore.first.sets]
+    repeats = [
+        call.index
+        for call in history.calls[restore.index :]
+        if any((change.field, change.after) in values for change in call.first.sets)
+    ]
+    last = max(repeats, default=restore.index)
+    return any(
+        restore.index < undo.index < last and undo.index not in repeats for undo in history.compensations
+    )
+
+
+def _steps_that_replaced(history: History, write: Call) -> list[Call]:
+    """Return the steps that found a value which this call writes, latest first.
+
+    The steps `pending`, `open`, `solved` on an open ticket have replaced `open` twice. That the second
+    step has taken back the first does not keep a rollback from restoring each of them.
+    """
+    if not write.sets_fields:
+        return []
+    written = {change.field: change.after for change in write.first.sets}
+    steps = []
+    for call in reversed(history.calls[: write.index]):
+        if call.sets_fields and (call.phase is Phase.FORWARD or history.is_routine(call)):
+            shared = [change for change in call.first.sets if change.field in written]
+            if any(is_back(change.before, written[change.field]) for change in shared):
+                steps.append(call)
+    return steps
