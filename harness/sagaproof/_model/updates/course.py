@@ -86,9 +86,12 @@ class Course:
         """
         due = self.stretch_at(write.position).due
         operation, args = write.operation, write.called.args
-        if due is None or not all(due[name] > 0 for name in self._names(operation, args, decisive)):
+        if due is None:
             return False
-        due.subtract(self._names(operation, args, write.sets))
+        names = self._names(operation, args, decisive)
+        if not all(due[name] > 0 for name in names):
+            return False
+        due.subtract(self._names(operation, args, write.sets) if operation.is_commit else names)
         return True
 
     def has_started_again(self, position: int) -> bool:
