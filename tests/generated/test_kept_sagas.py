@@ -21,6 +21,12 @@ KEPT = {
     "an_agent_raises_after_the_rollback_that_its_model_asked_for": saga(
         "post_transfer=500 create_draft=Sorry", ending="raise-new", driver="agent-tells"
     ),
+    "a_restore_names_the_id_of_another_object_in_the_response": saga(
+        "assign_ticket=bo create_draft=Sorry", "id-other-field", target="assign_ticket", backend="respx"
+    ),
+    "a_restore_names_a_constant_id": saga(
+        "set_ticket_status=solved send=Sorry", "id-constant", target="set_ticket_status", backend="mocks"
+    ),
 }
 
 

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import product
 
-from sagaproof._model.changes import is_back
+from sagaproof._model.changes import amount_of, is_back
 from sagaproof._model.history import Call, History
 from sagaproof._model.point import Phase
 
@@ -31,7 +32,7 @@ def possible_steps(history: History) -> Iterator[tuple[Call, list[Call]]]:
             others = [history.calls[index] for index in undo.undoes.others]
             if undo.sets_fields and not _is_sent_again(history, undo):
                 # status=pending; a credit; status=solved -> 422. The only status=open is for the first step.
-                others = [step for step in others if step.effects]
+                others = [step for step in others if step.effects or step.ok]
             others += _steps_that_replaced(history, undo)
             # A step that has changed nothing needs no undo. If it gets its own, no other one was for it.
             others = [step for step in others if step.effects or step.index not in history.undos_of]
@@ -43,17 +44,19 @@ def _has_changed(history: History, step: Call) -> bool:
 
 
 def _is_sent_again(history: History, restore: Call) -> bool:
-    """Return whether the rollback comes back to the same value after it has compensated something else."""
-    values = [(change.field, change.after) for change in restore.first.sets]
-    repeats = [
-        call.index
-        for call in history.calls[restore.index :]
-        if any((change.field, change.after) in values for change in call.first.sets)
-    ]
+    """Return whether the rollback repeats a restore after it has compensated something else."""
+    repeats = [call.index for call in history.calls[restore.index + 1 :] if _asks_the_same(restore, call)]
     last = max(repeats, default=restore.index)
-    return any(
-        restore.index < undo.index < last and undo.index not in repeats for undo in history.compensations
-    )
+    between = (undo.index for undo in history.compensations if restore.index < undo.index < last)
+    return any(index not in repeats for index in between)
+
+
+def _asks_the_same(restore: Call, call: Call) -> bool:
+    for one, other in product(restore.first.sets, call.first.sets):
+        is_same_amount = restore.operation.is_commit and amount_of(one) == amount_of(other) != 0
+        if one.field == other.field and (one.after == other.after or is_same_amount):
+            return True
+    return False
 
 
 def _steps_that_replaced(history: History, write: Call) -> list[Call]:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from itertools import product
 from typing import Final
 
 from sagaproof._model.certainty import IS_FINAL, is_final_rejection
+from sagaproof._model.changes import UNKNOWN, names_failure
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import GaveUp, Responded
 from sagaproof._model.fault import FORWARDED
@@ -89,7 +91,7 @@ def misdirected_undo(history: History, effect: Effect) -> Call | None:
     for call in history.calls[step.index + 1 :]:
         if call.started < step.answered:
             continue
-        if not _has_form_of_undo(call, effect):
+        if not _has_form_of_undo(call, effect) and not _restores_another_object(call, step):
             continue
         if _has_no_target(history, call, effect) and _is_in_rollback(history, call):
             return call
@@ -104,6 +106,17 @@ def _has_form_of_undo(call: Call, effect: Effect) -> bool:
         value = call.first.args.get(field)
         return any(row and field in row and row[field] == value for row in old_rows)
     return operation.system == effect.system and effect.operation in operation.undoes
+
+
+def _restores_another_object(call: Call, step: Call) -> bool:
+    """Return whether an update of a mock gives the value that a step has replaced to another object."""
+    if not call.is_mark or call.operation.full != step.operation.full:
+        return False
+    for made, written in product(step.first.sets, call.first.sets):
+        may_be_old = not names_failure(written) if made.before == UNKNOWN else made.before == written.after
+        if may_be_old and made.field.path == written.field.path and made.field.row != written.field.row:
+            return True
+    return False
 
 
 def _has_no_target(history: History, undo: Call, effect: Effect) -> bool:
@@ -134,7 +147,7 @@ def _is_in_rollback(history: History, call: Call) -> bool:
     fault_free = history.twin or history
     # If `debit` and `credit` undo each other, one helper may send the steps and their undos.
     operation = call.operation
-    is_also_step = operation.restores is not None or any(
+    is_also_step = call.sets_fields or any(
         FORWARDED in one.traits and one.system == operation.system and operation.name in one.undoes
         for one in history.operations.values()
     )
