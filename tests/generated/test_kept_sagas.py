@@ -27,6 +27,13 @@ KEPT = {
     "a_restore_names_a_constant_id": saga(
         "set_ticket_status=solved send=Sorry", "id-constant", target="set_ticket_status", backend="mocks"
     ),
+    "a_restore_is_retried_after_its_response_was_lost": saga(
+        "assign_ticket=cy post_transfer=500 assign_ticket=ada assign_ticket=cy",
+        retry="loop-blanket",
+        ending="escalate",
+        driver="agent-stops",
+        backend="mocks",
+    ),
 }
 
 

@@ -18,15 +18,13 @@ def possible_steps(history: History) -> Iterator[tuple[Call, list[Call]]]:
     compensations = {undo.index for undo in history.compensations}
     seen: set[int] = set()
     for undo in history.calls:
-        if undo.is_mark and undo.effects:
-            # After the steps `assignee=bo` and `assignee=ada`, the field is as it began.
-            # If the rollback sets `bo` and then `ada` all the same, it has to do so in their turn.
-            steps = _steps_that_replaced(history, undo)
-            if any(history.is_routine(step) for step in steps):
-                yield undo, steps
+        if reverts_release(history, undo):
+            yield undo, _steps_that_replaced(history, undo)
         elif undo.index in compensations and undo.undoes is not None and undo.undoes.call is not None:
             target = history.calls[undo.undoes.call]
             if target.index in seen or target.is_mark or not _has_changed(history, target):
+                continue
+            if _may_be_surplus(history, undo):
                 continue
             seen.add(target.index)
             others = [history.calls[index] for index in undo.undoes.others]
@@ -39,21 +37,47 @@ def possible_steps(history: History) -> Iterator[tuple[Call, list[Call]]]:
             yield undo, [target, *others]
 
 
+def reverts_release(history: History, write: Call) -> bool:
+    """Return whether a write of the rollback takes back a step that had itself set a value back.
+
+    After the steps `assignee=bo` and `assignee=ada`, the field is as it began, so `bo` restores nothing.
+    But a rollback that undoes each step sets `bo` and then `ada`.
+    """
+    if not write.is_mark or not write.effects:
+        return False
+    return any(history.is_routine(step) for step in _steps_that_replaced(history, write))
+
+
 def _has_changed(history: History, step: Call) -> bool:
     return any(effect.undoes is None and not history.is_hollow(effect) for effect in step.effects)
 
 
-def _is_sent_again(history: History, restore: Call) -> bool:
-    """Return whether the rollback repeats a restore after it has compensated something else."""
-    repeats = [call.index for call in history.calls[restore.index + 1 :] if _asks_the_same(restore, call)]
-    last = max(repeats, default=restore.index)
-    between = (undo.index for undo in history.compensations if restore.index < undo.index < last)
+def _may_be_surplus(history: History, undo: Call) -> bool:
+    """Return whether an undo may only repeat an earlier one, because another that follows has no step left.
+
+    After a debit, a note and an equal debit, the rollback is credit, credit, delete_note, credit, credit.
+    """
+    equal = [call for call in history.calls if _asks_the_same(history, undo, call)]
+    targets = {call.undoes.call for call in equal if call.undoes is not None}
+    is_repeat = any(call.index < undo.index for call in equal)
+    return is_repeat and len(targets) < len(equal) and _is_sent_again(history, undo)
+
+
+def _is_sent_again(history: History, undo: Call) -> bool:
+    """Return whether the rollback repeats an undo after it has compensated something else."""
+    repeats = [call.index for call in history.calls[undo.index + 1 :] if _asks_the_same(history, undo, call)]
+    last = max(repeats, default=undo.index)
+    between = (other.index for other in history.compensations if undo.index < other.index < last)
     return any(index not in repeats for index in between)
 
 
-def _asks_the_same(restore: Call, call: Call) -> bool:
-    for one, other in product(restore.first.sets, call.first.sets):
-        is_same_amount = restore.operation.is_commit and amount_of(one) == amount_of(other) != 0
+def _asks_the_same(history: History, undo: Call, call: Call) -> bool:
+    if call.phase is not Phase.UNDO or history.is_routine(call):
+        return False
+    if not undo.sets_fields:
+        return history.same_request(undo, call)
+    for one, other in product(undo.first.sets, call.first.sets):
+        is_same_amount = undo.operation.is_commit and amount_of(one) == amount_of(other) != 0
         if one.field == other.field and (one.after == other.after or is_same_amount):
             return True
     return False

@@ -83,7 +83,7 @@ class ReverseOrder(Builtin):
             fitting = [step for step in free if self._fits(history, step, steps.values())]
             if fitting:
                 chosen = max(fitting, key=lambda step: step.call.started)
-            elif not free or (len(free) < len(possible) and not undo.sets_fields):
+            elif len(free) < len(possible):
                 # debit(300); debit(120) -> timeout; credit(300); credit(300). Both are for the first.
                 continue
             else:

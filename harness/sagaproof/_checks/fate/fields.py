@@ -6,6 +6,7 @@ from math import isclose
 from typing import NamedTuple
 
 from sagaproof._checks.analysis.compensations import undos_for
+from sagaproof._checks.analysis.possible_steps import reverts_release
 from sagaproof._checks.fate.record import Reason
 from sagaproof._model.changes import (
     Field,
@@ -79,7 +80,7 @@ def _of_value(history: History, field: Field) -> FieldReason | None:
     if first_restore is not None and first_restore is not last and was_there:
         return FieldReason(Reason.RESTORED_TOO_EARLY, first_restore)
     # A restore that has worked leaves only steps that the saga has not got to.
-    is_wrong = last.is_mark or (bool(last.effects) and not was_there)
+    is_wrong = not reverts_release(history, last) if last.is_mark else bool(last.effects) and not was_there
     return FieldReason(Reason.UNDO_INEFFECTIVE, last) if is_wrong else None
 
 

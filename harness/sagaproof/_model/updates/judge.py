@@ -171,6 +171,8 @@ class _Judge:
         course = self._course
         restored = {match.field for match in matches}
         again = [change for change in write.sets if change.field in restored] or self._written_again(write)
+        if all(change.field.name for change in write.sets):  # it adds no row, as with status=stopping
+            again = again or list(write.sets)
         self._committed.update(change.field for change in write.sets)
         is_due = course.takes_due(write, again)
         if not again or not course.is_after_failure(write.position):
