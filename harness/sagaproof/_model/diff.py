@@ -13,7 +13,10 @@ from sagaproof._words import is_failed_status, is_status_field
 
 
 class Difference(NamedTuple):
-    """One field (or, with field "", a whole row) that is not as it was. `effect` touched the row last."""
+    """One field (or, with field "", a whole row) that is not as it was. `effect` touched the row last.
+
+    Effects before `since` have no part in it, because another writer has replaced their values.
+    """
 
     system: str
     table: str
@@ -22,6 +25,7 @@ class Difference(NamedTuple):
     before: Any
     after: Any
     effect: int
+    since: int = 0
 
     def __str__(self) -> str:
         name = f"{self.system}.{self.table}[{self.key}]"
@@ -33,13 +37,15 @@ class Difference(NamedTuple):
 class _Row:
     """A row from its first touch to its last; `excused` fields are not counted."""
 
-    __slots__ = ("after", "before", "effect", "excused")
+    __slots__ = ("after", "before", "effect", "excused", "writes")
 
     def __init__(self, before: Record | None) -> None:
         self.before = before
         self.after = before
         self.effect = -1
         self.excused: set[str] = set()
+        self.writes: list[tuple[int | None, Change]] = []
+        """Each change with the id of its effect, or None for that of another writer."""
 
 
 def differences(
@@ -83,6 +89,7 @@ def _apply(rows: dict[tuple[str, str, str], _Row], effect: Effect, change: Chang
         }
     row.after = change.after
     row.effect = effect.id
+    row.writes.append((effect.id, change))
     if effect.cls is EffectClass.CONVERGENT:
         row.excused |= _changed(change.before, change.after)
 
@@ -93,7 +100,7 @@ def _rebase(rows: dict[tuple[str, str, str], _Row], info: TableInfo, change: Cha
     if row is not None:
         if is_gone(info, change.before) is not is_gone(info, change.after):
             row.before = change.after  # where a row came or went, no field can stand for it
-        row.excused |= _changed(change.before, change.after)
+        row.writes.append((None, change))
         row.after = change.after
 
 
@@ -123,7 +130,31 @@ def _compare(info: TableInfo, key: str, row: _Row) -> Iterable[Difference]:
             yield Difference(info.system, info.name, key, "", before, after, row.effect)
         return
     for field in sorted(_changed(before, after) - row.excused - info.volatile):
-        yield Difference(info.system, info.name, key, field, before.get(field), after.get(field), row.effect)
+        value = after.get(field)
+        since = _first_responsible(row, field, value)
+        if since is not None:
+            yield Difference(info.system, info.name, key, field, before.get(field), value, row.effect, since)
+
+
+def _first_responsible(row: _Row, field: str, value: object) -> int | None:
+    """Return the first effect that can have a part in a field's final value; None if another writer set it.
+
+    After `status=solved`, another writer's `open` and `status=pending`, only the second step is left.
+    """
+    if all(effect is not None for effect, _ in row.writes):
+        return 0
+    responsible: list[tuple[int, object]] = []
+    for effect, change in row.writes:
+        if field not in _changed(change.before, change.after):
+            continue
+        written = (change.after or {}).get(field)
+        if effect is not None:
+            responsible.append((effect, written))
+        elif written == value:
+            return None
+        else:  # an earlier step still counts if the rollback has brought its value back
+            responsible = [one for one in responsible if one[1] == value]
+    return responsible[0][0] if responsible else 0
 
 
 def failure_statuses(row: Record | None) -> set[str]:

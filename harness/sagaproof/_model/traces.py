@@ -20,16 +20,18 @@ class Traces:
     ) -> None:
         self._operations = operations
         self._tables = tables
-        self._fields: dict[tuple[str, str, str], set[str]] = {}
+        self._fields: dict[tuple[str, str, str], dict[str, int]] = {}
+        """For each field, the first effect that can have a part in its difference."""
         for difference in differences:
             row = (difference.system, difference.table, difference.key)
-            self._fields.setdefault(row, set()).add(difference.field)
+            self._fields.setdefault(row, {})[difference.field] = difference.since
 
     def shows(self, effect: Effect) -> bool:
         """Return whether something that an effect changed still differs."""
         for change in effect.changes:
-            differing = self._fields.get((effect.system, change.table, change.key))
-            if differing is None:
+            fields = self._fields.get((effect.system, change.table, change.key), {})
+            differing = {field for field, since in fields.items() if since <= effect.id}
+            if not differing:
                 continue
             changed = changed_fields(self._tables[effect.system, change.table], change)
             # The empty name means that the whole row was added or removed, which includes every field.

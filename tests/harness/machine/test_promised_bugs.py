@@ -100,6 +100,55 @@ def test_values_that_recur_do_not_disturb_the_order(words):
 
 
 @pytest.mark.parametrize(
+    "words",
+    [
+        "solved open solved open",
+        "pending solved other:open",
+        "pending solved other:pending",
+        "pending other:open solved solved",
+        "pending other:open pending open",
+        "solved other:pending open",
+        "credit other:pending solved open",
+        "solved open open credit other:pending",
+    ],
+)
+def test_a_wrong_order_is_named_whoever_has_set_the_values(words):
+    script = given_up(words)
+    machine_of("credit-ticket-reply", Careful).replay(script, "", level="basic")
+    with pytest.raises(Found, match=ORDER):
+        machine_of("credit-ticket-reply", Careful, ORDER).replay(script, "", level="basic")
+
+
+class Considerate(Careful):
+    """It drops the restores of the values that another writer has replaced."""
+
+    written = None
+
+    def set_status(self, url, status, key):
+        result = super().set_status(url, status, key)
+        _, _, previous, _ = self.stack[-1]
+        if self.written not in (None, previous["status"]):
+            del self.stack[:-1]
+        self.written = status
+        return result
+
+
+class Forgetful(Considerate):
+    def give_up(self):
+        self.stack.clear()
+        return super().give_up()
+
+
+@pytest.mark.parametrize(
+    "words", ["solved other:open pending", "solved other:pending solved", "solved other:pending open solved"]
+)
+def test_only_the_steps_that_follow_another_writer_need_their_restores(words):
+    machine_of("credit-ticket-reply", Considerate).replay(given_up(words), "", level="basic")
+    with pytest.raises(Found, match="missing-compensation|no-rollback"):
+        machine_of("credit-ticket-reply", Forgetful).replay(given_up(words), "", level="basic")
+
+
+@pytest.mark.parametrize(
     "words", ["open other:solved", "open other:solved open", "open credit other:solved pending"]
 )
 def test_restoring_a_no_op_over_the_value_of_another_writer_is_an_overwritten_update(words):

@@ -106,6 +106,14 @@ def test_a_field_that_another_writer_changed_is_not_ours_to_put_back() -> None:
     ) == ["shop.orders[o_1].note: None -> 'x'"]
 
 
+@pytest.mark.parametrize(("last", "responsible"), [("away", [1]), ("there", [0]), ("far", []), ("here", [])])
+def test_a_value_that_we_set_after_another_writer_is_ours(last, responsible):
+    far, final = {**THERE, "place": "far"}, {**THERE, "place": last}
+    ours = [applied(change(HERE, THERE)), applied(change(far, final))]
+    found = differences([ours[0], wrote(THERE, far), ours[1]], {("shop", "orders"): INFO}, ())
+    assert [one.since for one in found] == [ours[at].effect.id for at in responsible]
+
+
 def test_a_row_that_another_writer_changed_and_we_had_made_is_still_ours() -> None:
     [difference] = diff(applied(change(None, HERE)), wrote(HERE, THERE))
     assert_message(difference, "shop.orders[o_1]", "added")

@@ -18,8 +18,10 @@ def possible_steps(history: History) -> Iterator[tuple[Call, list[Call]]]:
     compensations = {undo.index for undo in history.compensations}
     seen: set[int] = set()
     for undo in history.calls:
-        if reverts_release(history, undo):
-            yield undo, _steps_that_replaced(history, undo)
+        if undo.is_mark and undo.effects:
+            # It may bring back a value after its step is gone, as the restore of a release does.
+            if steps := _steps_that_replaced(history, undo):
+                yield undo, steps
         elif undo.index in compensations and undo.undoes is not None and undo.undoes.call is not None:
             target = history.calls[undo.undoes.call]
             if target.index in seen or target.is_mark or not _has_changed(history, target):
@@ -46,6 +48,25 @@ def reverts_release(history: History, write: Call) -> bool:
     if not write.is_mark or not write.effects:
         return False
     return any(history.is_routine(step) for step in _steps_that_replaced(history, write))
+
+
+def restores_of_shared_fields(history: History) -> Iterator[tuple[Call, Call, Call, Call]]:
+    """Yield a step, its restore, another step and the last restore, for each field that others write too.
+
+    Usually the final value shows a wrong order. After `pending`, `solved` and another writer's `pending`,
+    the restores `open` and `pending` end with that writer's value, but only by chance. Of several
+    possible steps, each restore gets the one that speaks most for a correct order.
+    """
+    for field, writes in history.field_writes.items() if history.index.outside else ():
+        if all(write.effect is not None for write in writes):
+            continue
+        calls = [call for call in history.calls if any(one.field == field for one in call.first.sets)]
+        restores = [call for call in calls if call.phase is Phase.UNDO and not history.is_routine(call)]
+        if not restores or not (last_steps := _steps_that_replaced(history, restores[-1])):
+            continue
+        for restore in restores[:-1]:
+            if restore in history.compensations and (steps := _steps_that_replaced(history, restore)):
+                yield steps[0], restore, last_steps[-1], restores[-1]
 
 
 def _has_changed(history: History, step: Call) -> bool:

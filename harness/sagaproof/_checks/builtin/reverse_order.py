@@ -7,7 +7,7 @@ from itertools import combinations, pairwise
 from typing import NamedTuple
 
 from sagaproof._checks.analysis.agent_steps import steps_of
-from sagaproof._checks.analysis.possible_steps import possible_steps
+from sagaproof._checks.analysis.possible_steps import possible_steps, restores_of_shared_fields
 from sagaproof._checks.analysis.uncertainty import is_seen_absent
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
@@ -61,6 +61,10 @@ class ReverseOrder(Builtin):
         for fate in fates_of(history).left if history.undo_calls else ():
             if fate.reason is Reason.RESTORED_TOO_EARLY and fate.cause is not None:
                 return _restored_too_early(history, fate.cause, fate.effect)
+        for step, restore, later_step, last_restore in restores_of_shared_fields(history):
+            earlier, later = _Compensated(step, restore), _Compensated(later_step, last_restore)
+            if self._is_out_of_order(history, earlier, later):
+                return _out_of_order(earlier, later)
         if len(history.compensations) < 2:
             return NOT_REACHED
         steps = sorted(self._compensated_steps(history), key=lambda step: step.call.started)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import dropwhile
 from math import isclose
 from typing import NamedTuple
 
@@ -11,6 +12,7 @@ from sagaproof._checks.fate.record import Reason
 from sagaproof._model.changes import (
     Field,
     FieldChange,
+    FieldWrite,
     amount_of,
     field_changes,
     is_back,
@@ -69,7 +71,7 @@ def _of_value(history: History, field: Field) -> FieldReason | None:
     last, wanted = reactions[-1]
     if not last.ok:
         return FieldReason(Reason.UNDO_FAILED, last)
-    values = [write.change.before for write in history.field_writes[field]]
+    values = [write.change.before for write in _since_first_step(history, field)]
     candidates = reactions + _steps_after_failure(history, field)
     first_restore = next((call for call, change in candidates if is_back(values[0], change.after)), None)
     # HubSpot ignores an earlier stage unless the field is cleared first. Either call alone is half a restore.
@@ -132,8 +134,13 @@ def final_value_text(history: History, write: Call, effect: Effect) -> str:
     return ""
 
 
+def _since_first_step(history: History, field: Field) -> list[FieldWrite]:
+    """Return the writes to a field, without those that others made before the saga first changed it."""
+    return list(dropwhile(lambda write: write.effect is None, history.field_writes[field]))
+
+
 def _net(history: History, field: Field) -> FieldChange:
-    writes = history.field_writes[field]
+    writes = _since_first_step(history, field)
     return FieldChange(field, writes[0].change.before, writes[-1].change.after)
 
 

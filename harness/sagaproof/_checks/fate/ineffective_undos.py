@@ -88,8 +88,10 @@ def misdirected_undo(history: History, effect: Effect) -> Call | None:
     has_id = step.ok and step.arrivals[-1].called.fault is None and not history.restarted
     if not has_id or effect.cls is EffectClass.IRREVERSIBLE or step.effects[-1] is not effect:
         return None
+    fields = {change.field for change in step.first.sets}
     for call in history.calls[step.index + 1 :]:
-        if call.started < step.answered:
+        # A write to the step's own field has the right object. `fields.py` judges its value.
+        if call.started < step.answered or any(change.field in fields for change in call.first.sets):
             continue
         if not _has_form_of_undo(call, effect) and not _restores_another_object(call, step):
             continue
