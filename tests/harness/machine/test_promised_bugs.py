@@ -144,7 +144,7 @@ class Forgetful(Considerate):
 )
 def test_only_the_steps_that_follow_another_writer_need_their_restores(words):
     machine_of("credit-ticket-reply", Considerate).replay(given_up(words), "", level="basic")
-    with pytest.raises(Found, match="missing-compensation|no-rollback"):
+    with pytest.raises(Found, match=r"missing-compensation|no-rollback"):
         machine_of("credit-ticket-reply", Forgetful).replay(given_up(words), "", level="basic")
 
 
