@@ -110,6 +110,7 @@ def test_values_that_recur_do_not_disturb_the_order(words):
         "solved other:pending open",
         "credit other:pending solved open",
         "solved open open credit other:pending",
+        "solved credit open pending other:open",
     ],
 )
 def test_a_wrong_order_is_named_whoever_has_set_the_values(words):

@@ -39,6 +39,11 @@ def possible_steps(history: History) -> Iterator[tuple[Call, list[Call]]]:
             yield undo, [target, *others]
 
 
+def may_share_step(history: History, undo: Call, other: Call) -> bool:
+    """Return whether two undos may be for one step. Amounts may come in parts, but a value only repeats."""
+    return not undo.sets_fields or _asks_the_same(history, undo, other)
+
+
 def reverts_release(history: History, write: Call) -> bool:
     """Return whether a write of the rollback takes back a step that had itself set a value back.
 

@@ -7,7 +7,11 @@ from itertools import combinations, pairwise
 from typing import NamedTuple
 
 from sagaproof._checks.analysis.agent_steps import steps_of
-from sagaproof._checks.analysis.possible_steps import possible_steps, restores_of_shared_fields
+from sagaproof._checks.analysis.possible_steps import (
+    may_share_step,
+    possible_steps,
+    restores_of_shared_fields,
+)
 from sagaproof._checks.analysis.uncertainty import is_seen_absent
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
@@ -84,10 +88,11 @@ class ReverseOrder(Builtin):
         steps: dict[int, _Compensated] = {}
         for undo, possible in possible_steps(history):
             free = [_Compensated(call, undo) for call in possible if call.index not in steps]
+            taken = [steps[call.index].undo for call in possible if call.index in steps]
             fitting = [step for step in free if self._fits(history, step, steps.values())]
             if fitting:
                 chosen = max(fitting, key=lambda step: step.call.started)
-            elif len(free) < len(possible):
+            elif not free or any(may_share_step(history, undo, other) for other in taken):
                 # debit(300); debit(120) -> timeout; credit(300); credit(300). Both are for the first.
                 continue
             else:
