@@ -90,18 +90,6 @@ def given_up(words):
         "open credit solved open",
         "open solved credit solved other:open",
         "solved credit other:open pending open",
-    ],
-)
-def test_values_that_recur_do_not_disturb_the_order(words):
-    script = given_up(words)
-    machine_of("credit-ticket-reply", Careful).replay(script, "", level="basic")
-    with pytest.raises(Found):
-        machine_of("credit-ticket-reply", Careful, ORDER).replay(script, "", level="basic")
-
-
-@pytest.mark.parametrize(
-    "words",
-    [
         "solved open solved open",
         "pending solved other:open",
         "pending solved other:pending",
@@ -113,7 +101,7 @@ def test_values_that_recur_do_not_disturb_the_order(words):
         "solved credit open pending other:open",
     ],
 )
-def test_a_wrong_order_is_named_whoever_has_set_the_values(words):
+def test_values_that_recur_do_not_disturb_the_order(words):
     script = given_up(words)
     machine_of("credit-ticket-reply", Careful).replay(script, "", level="basic")
     with pytest.raises(Found, match=ORDER):

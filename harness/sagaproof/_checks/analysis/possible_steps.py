@@ -45,7 +45,7 @@ def may_share_step(history: History, undo: Call, other: Call) -> bool:
 
 
 def reverts_release(history: History, write: Call) -> bool:
-    """Return whether a write of the rollback takes back a step that had itself set a value back.
+    """Return whether a write of the rollback undoes a step that had itself set a value back.
 
     After the steps `assignee=bo` and `assignee=ada`, the field is as it began, so `bo` restores nothing.
     But a rollback that undoes each step sets `bo` and then `ada`.
@@ -113,7 +113,7 @@ def _steps_that_replaced(history: History, write: Call) -> list[Call]:
     """Return the steps that found a value which this call writes, latest first.
 
     The steps `pending`, `open`, `solved` on an open ticket have replaced `open` twice. That the second
-    step has taken back the first does not keep a rollback from restoring each of them.
+    step has undone the first does not keep a rollback from restoring each of them.
     """
     if not write.sets_fields:
         return []
