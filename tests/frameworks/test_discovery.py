@@ -12,7 +12,7 @@ from tests.messages import assert_message
 
 from sagaproof import AgentMachine, agents, database
 from sagaproof._api.machine_results import RESULTS
-from sagaproof._machine.explore_new_scripts import unwind_after_each_tool
+from sagaproof._machine.sequences import Sequences
 from sagaproof._model.event import ToolRequested
 
 GO = {"messages": [("user", "Go.")]}
@@ -108,10 +108,9 @@ def test_arguments_come_from_rows_and_earlier_calls_and_tools_without_effect_are
     assert_message(result["unchecked"]["the tool find_weather"], "weather.test")
 
 
-def test_stack_of_writes_stays_within_the_turn_limit(rooms, monkeypatch):
+def test_stack_of_writes_stays_within_the_turn_limit(rooms):
     with rooms._new_session() as session:
-        histories = []
-        monkeypatch.setattr(session, "count_systematic", lambda trial: histories.append(trial.history))
-        list(unwind_after_each_tool(session, gives_up=True))
+        session.has_rollback = True
+        histories = list(Sequences(session, gives_up=True).stacks())
     assert max(len(list(history.of(ToolRequested))) for history in histories) == 4
     assert not any(history.ending.errors for history in histories)

@@ -20,7 +20,7 @@ from hypothesis import Verbosity, settings
 from sagaproof._api.ineffective import check_patterns
 from sagaproof._api.machine_declaration import exploration_of_machine, option_warnings, unused_attributes
 from sagaproof._api.machine_results import RESULTS, MachineResult, failure_report, regression_test
-from sagaproof._api.machine_settings import announce, machine_settings, replay_settings
+from sagaproof._api.machine_settings import announce, machine_settings, replay_settings, show_progress
 from sagaproof._api.options import ProjectOptions, read_project_options
 from sagaproof._api.registry import SystemSpec
 from sagaproof._api.subjects import subject_of_exploration, systems_of_test
@@ -88,7 +88,8 @@ class AgentMachine(AgentRules):
 
         TestSupport = Support.TestCase
 
-    It searches without faults, then at each level up to its own, and reports the lowest level that fails.
+    At each level up to its own, it tries every fault at every step and compensation that it can reach. It
+    reports the lowest level that fails.
 
     Each step acts on a live saga. Add your own `@rule`, `@precondition`, `@invariant` and `Bundle` as in any
     `RuleBasedStateMachine`; they can use `self.world`, `self.call` and `self.is_running`.
@@ -117,9 +118,10 @@ class AgentMachine(AgentRules):
         when: Restricts faults to some calls, as in `@explore`.
         sometimes: Custom sometimes properties, as in `@explore`.
         options: These options of `@explore`: `level`, `faults`, `statuses`, `durations`, `families`,
-            `exclude`, `best_effort`, `delivery`, `redact` and `fail_fast`. Also `promote`: how many of the
-            scripts that reached a new state are afterwards explored with every single fault. It defaults to
-            40 in the `nightly` profile, and to 0 otherwise.
+            `exclude`, `best_effort`, `delivery`, `redact`, `fail_fast`, `runs`, `seconds`, `workers`,
+            `executor` and `coverage`. Also `promote`: how many of the scripts that reached a new state are
+            afterwards explored with every single fault. It defaults to 40 in the `nightly` profile, and to 0
+            otherwise.
         scenario: The scenario that supplies whatever the class does not set; see `of`.
         TestCase: The `unittest.TestCase` that runs the machine. Its `settings` attribute takes Hypothesis
             settings.
@@ -245,6 +247,7 @@ class AgentMachine(AgentRules):
             result = MachineResult(session.trials.subject.name, cls, session, {})
             RESULTS.append(result)
             session.on_problem = partial(announce, operations=session.trials.runner.world.state.operations)
+            session.on_progress = show_progress
             try:
                 cls._search_into(result, at_leisure(how or usual()), brief=brief)
             except Exception as error:
@@ -263,7 +266,7 @@ class AgentMachine(AgentRules):
             reports = {failure: _reported(failure, result, brief=brief) for failure in found}
         finally:
             _SESSION.reset(token)
-            session.trials.conclude(session.found, {kind.problem for kind in session.omitted})
+            session.conclude()
         failures = [reports[failure] for failure in result.ranked(found)]
         if len(failures) > 1:
             raise ExceptionGroup(f"{len(failures)} failures", failures)
@@ -315,7 +318,7 @@ class AgentMachine(AgentRules):
         subject, how, world = cls._subject()
         levels = stages(replace(how, crash="simulated"))
         # The runner is that of the lowest level, which also needs the log records of the saga.
-        with runner_of(subject, levels[0], world, turn_invariants=cls.world_invariants) as runner:
+        with runner_of(subject, levels[0], world) as runner:
             if how.crash == "real" and subject.driver.restarts:  # set for many tests, so it is no error
                 runner.note(
                     "crash=real does not apply to a machine: its crashes are simulated", "real crashes"
@@ -333,6 +336,7 @@ class AgentMachine(AgentRules):
         )
         world = WorldHandle(systems_of_test(exploration, defaults))
         subject = subject_of_exploration(exploration, name, world, defaults)
+        subject = replace(subject, turn_invariants=tuple(cls.world_invariants))
         return subject, machine_settings(project, exploration), world
 
 

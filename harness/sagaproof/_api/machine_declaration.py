@@ -19,7 +19,6 @@ from sagaproof._model.script import Script
 from sagaproof.errors import SagaproofError, UsageError
 
 _BUDGET: Final = "Set TestCase.settings = hypothesis.settings(max_examples=..., stateful_step_count=...)."
-_ONE_PROCESS: Final = "A machine runs in one process. Spread several machines with pytest-xdist."
 _USE_EXPLORE: Final = "Use it in @explore(agent=..., scripts=...)."
 
 _NOT_APPLIED: Final = {
@@ -30,15 +29,10 @@ _NOT_APPLIED: Final = {
     "state": "Name it world_state.",
     "redeliver": "The rule repeat_call repeats tool calls.",
     "allow_fixtures": "A machine takes no fixtures. Prepare each run in set_up.",
-    "runs": _BUDGET,
-    "seconds": _BUDGET,
     "seed": "Pass --hypothesis-seed to pytest.",
     "reduce": "A machine prunes nothing. Remove it.",
-    "shard": _ONE_PROCESS,
-    "workers": _ONE_PROCESS,
-    "executor": _ONE_PROCESS,
+    "shard": "A machine runs whole. Use workers, or spread several machines with pytest-xdist.",
     "crash": f"The crashes of a machine are simulated. {_USE_EXPLORE}",
-    "coverage": _USE_EXPLORE,
     "require_sometimes": _USE_EXPLORE,
 }
 """The arguments and options of `@explore` that a machine does not apply, and what to do instead."""

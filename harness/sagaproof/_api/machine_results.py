@@ -128,7 +128,7 @@ class MachineResult:
             "name": self.name,
             "level": self.session.trials.settings.level,
             "examples": tables.examples,
-            "runs": self.session.trials.runs,
+            "runs": self.session.runs.count,
             "rules": {name: asdict(count) for name, count in sorted(tables.rules.items())},
             "never_went_through": self._blocked_rules(),
             "unchecked": {

@@ -14,6 +14,7 @@ from sagaproof._model.operation import Operation
 from sagaproof._model.redacted_names import shown_names, with_shown_names
 from sagaproof._problems.cause import Cause
 from sagaproof._problems.identity import Accepted
+from sagaproof._search.explorer import Progress
 from sagaproof._search.settings import Settings
 
 
@@ -21,13 +22,14 @@ class Invocation(NamedTuple):
     """The command-line options and the baseline of a pytest session, for the machines of one test.
 
     `has_baseline` says that a baseline is written, or that one has entries for this test. `show` prints a
-    line while the test runs, if anybody is watching.
+    line while the test runs, and `on_progress` updates one, if anybody is watching.
     """
 
     options: Options
     accepted: tuple[Accepted, ...] = ()
     has_baseline: bool = False
     show: Callable[[str], None] | None = None
+    on_progress: Callable[[Progress], None] | None = None
 
 
 _ACTIVE: Final = [Invocation(Options())]
@@ -53,20 +55,25 @@ def announce(cause: Cause, operations: Mapping[str, Operation]) -> None:
         show(f"found so far: {title}; still searching")
 
 
+def show_progress(progress: Progress) -> None:
+    """Tell the user how far the search of a machine is."""
+    on_progress = _ACTIVE[-1].on_progress
+    if on_progress is not None:
+        on_progress(progress)
+
+
 def machine_settings(project: ProjectOptions, exploration: Exploration) -> Settings:
     """Return the settings of a machine. The command line overrides its own options, and those the project.
 
-    A machine runs whole, in one process and without line coverage.
+    A machine runs whole in every shard.
     """
-    options, accepted, has_baseline, _ = _ACTIVE[-1]
-    settings = merge_settings([project, exploration.options, options], base=exploration.base)
+    invocation = _ACTIVE[-1]
+    settings = merge_settings([project, exploration.options, invocation.options], base=exploration.base)
     settings = exploration.with_conditions(settings)
-    return replace(
-        settings, shard=None, workers=1, coverage=False, accepted=accepted, has_baseline=has_baseline
-    )
+    return replace(settings, shard=None, accepted=invocation.accepted, has_baseline=invocation.has_baseline)
 
 
 def replay_settings(settings: Settings, level: str | None) -> Settings:
     """Return the settings of a regression test, which has its own level and ignores the baseline."""
     options = validate({"level": level}, "the arguments of replay")
-    return replace(merge_settings([options], base=settings), accepted=())
+    return replace(merge_settings([options], base=settings), accepted=(), coverage=False)

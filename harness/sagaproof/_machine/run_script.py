@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Container, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Hashable, Iterable, Mapping, Sequence
 from contextlib import nullcontext
 from copy import copy
 from dataclasses import dataclass
@@ -18,19 +18,19 @@ from sagaproof._model.event import AtPoint
 from sagaproof._model.fault import Fault, Observed, applicable
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
-from sagaproof._model.operation import RELAYS, EffectClass, Operation
+from sagaproof._model.operation import EffectClass
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.point import Phase, Point, PointClass
 from sagaproof._model.script import Script
 from sagaproof._problems.cause import Cause
 from sagaproof._run.runner import Runner
-from sagaproof._search.campaign import Campaign, SometimesCount
+from sagaproof._search.campaign import Campaign, Reach, SometimesCount
 from sagaproof._search.candidates import point_class
 from sagaproof._search.judge import Verdicts
-from sagaproof._search.retries import can_prolong, longer_plans
+from sagaproof._search.retries import can_prolong
 from sagaproof._search.sampling import JudgedRun, Sampler
 from sagaproof._search.settings import DURATIONS, Settings
-from sagaproof._search.subject import Subject
+from sagaproof._search.subject import Subject, code_of
 from sagaproof.errors import InternalError, NotInjected
 
 _PLAIN_FAILURES: Final = ("422", "503", "timeout", "lost", "commit-fails", "cancel")
@@ -73,6 +73,11 @@ class ScriptRun:
     verdicts: Verdicts
     causes: tuple[Cause, ...]
     problems: dict[Kind, tuple[str, Cause]]
+
+    @classmethod
+    def unjudged(cls, history: History) -> ScriptRun:
+        """Return a run without verdicts."""
+        return cls(history.script, history.plan, history, Verdicts({}, frozenset()), (), {})
 
     def rank(self, kind: Kind) -> tuple[bool, int, int, int]:
         """Return a sort key for examples of a kind: without a worse problem, then the smallest."""
@@ -139,7 +144,7 @@ class ScriptRuns:
     def judged(self, history: History) -> ScriptRun:
         """Apply the checks to a run and diagnose its violations. Raises `InternalError` if a check raises."""
         if not can_be_judged(history):
-            return ScriptRun(history.script, history.plan, history, Verdicts({}, frozenset()), (), {})
+            return ScriptRun.unjudged(history)
         verdicts = self._judge.judge(history)
         if self._judge.errors:
             raise InternalError(self._judge.errors[0].text)
@@ -171,22 +176,15 @@ class ScriptRuns:
         fault_free = self.fault_free(script)
         return self.judged(self.runner.run(script, plan, fault_free) if plan else fault_free)
 
-    def conclude(self, found: Mapping[Kind, ScriptRun], omitted: Container[str] = ()) -> None:
+    def conclude(self, found: Mapping[Kind, ScriptRun], omitted: Container[str], reach: Reach) -> None:
         """Finish the campaign, with a shrunk trial as the example of each problem but the `omitted` ones."""
         shrunk = [(*_sampled(trial), kind.problem) for kind, trial in found.items()]
-        self.campaign = self._sampler.conclude(shrunk, omitted)
+        self.campaign = self._sampler.conclude(shrunk, omitted, reach, code_of(self.runner))
         self.sometimes = self.campaign.sometimes
 
     def campaign_of(self, trial: ScriptRun) -> Campaign:
         """Return a campaign that consists of one trial."""
         return Sampler(self.subject, self.settings, self.runner).conclude([(*_sampled(trial), None)])
-
-    def until_given_up(self, script: Script, plan: Plan, fault_free: History) -> Iterator[History]:
-        """Yield the run of a plan, and those in which its last fault outlasts the retries."""
-        history = self.run(script, plan, fault_free)
-        yield history
-        for longer in longer_plans(history, self.settings):
-            yield from self.until_given_up(script, longer, fault_free)
 
     def places(self, history: History) -> list[Place]:
         """Return the points after the last fault of a run, in trace order."""
@@ -236,25 +234,6 @@ class ScriptRuns:
             alike.setdefault(_core_class(name, times), (name, times))
         return tuple(alike.values())
 
-    def core_faults(self, place: Place) -> list[Injection]:
-        """Return the core faults of a place, and each of its `plain_failures`.
-
-        A model and commits have faults of their own. Of a commit's, the simplest of each class counts.
-        """
-        operation = self.runner.world.state.operations[place.point.operation]
-        if operation.full in RELAYS:
-            return list(place.fitting)
-        if not operation.is_commit:
-            return [
-                one
-                for one in place.fitting
-                if (one.fault, one.times) in self.core_kinds or one in place.plain_failures
-            ]
-        alike: dict[Hashable, Injection] = {}
-        for injection in place.fitting:
-            alike.setdefault(_core_class(injection.fault, injection.times), injection)
-        return list(alike.values())
-
     @cached_property
     def plain_kinds(self) -> tuple[tuple[str, int], ...]:
         """The simplest fault for each combination of effect, response and duration."""
@@ -272,11 +251,6 @@ def can_be_judged(history: History) -> bool:
 
 def _core_class(name: str, times: int) -> Hashable:
     return (FAULTS[name].applied, FAULTS[name].learnt is Observed.DEATH, times)
-
-
-def is_shared(operation: Operation) -> bool:
-    """Return whether an operation is a commit or the way to the model, which unrelated tools share."""
-    return operation.is_commit or operation.full in RELAYS
 
 
 def _sampled(trial: ScriptRun) -> tuple[JudgedRun, Iterable[PointClass]]:

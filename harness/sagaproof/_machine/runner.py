@@ -1,13 +1,13 @@
-"""Search for the problems of a machine: without faults, then level by level until one fails.
+"""Search for the problems of a machine, level by level until one fails.
 
 A first draft has many problems at a high level, and they would bury the few that matter most. At each level,
-Hypothesis generates examples, and systematic runs then add what chance has missed.
+the cheap runs come first: the table of tools, and each tool without faults. The grid then tries every fault
+at every point that they reach. Hypothesis generates further sequences, and the grid tries what those add.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from itertools import chain
+from collections.abc import Callable, Iterable
 from typing import Final
 from unittest import SkipTest
 
@@ -16,22 +16,17 @@ from hypothesis.database import ExampleDatabase
 from hypothesis.errors import Flaky
 from hypothesis.stateful import run_state_machine_as_test
 
-from sagaproof._checks.mistakes import Mistake, is_specific
+from sagaproof._checks.mistakes import is_specific
 from sagaproof._machine.drawing import has_own_rules, independent_examples
-from sagaproof._machine.explore_new_scripts import (
-    call_towards,
-    fail_each_tool,
-    fill_matrix,
-    promote,
-    reach_compensations,
-    set_values_again,
-    unwind_after_each_tool,
-)
+from sagaproof._machine.grid import Grid
 from sagaproof._machine.profiles import is_saved_only
+from sagaproof._machine.reactions import Reactions
 from sagaproof._machine.rules import AgentRules
 from sagaproof._machine.run_script import Kind, ScriptRuns
-from sagaproof._machine.session import SearchEnded, Session, Violation
+from sagaproof._machine.sequences import Sequences, call_towards
+from sagaproof._machine.session import BudgetUsedUp, SearchEnded, Session, Violation
 from sagaproof._machine.tool_table import judge_table_runs, tabulate_tools
+from sagaproof._model.history import History
 from sagaproof._model.notice import note
 from sagaproof._search.stages import failed_level_note
 from sagaproof.errors import SagaproofError
@@ -94,7 +89,12 @@ class _Search:
             else [phase for phase in how.phases if phase is not Phase.explain]
         )
         self._how = settings(how, phases=phases, report_multiple_bugs=False)
-        self._stops_at_first = session.trials.settings.fail_fast or not how.report_multiple_bugs
+        # `sagaproof keep` generates nothing, but needs the problems that the same runs show every time.
+        self._is_systematic = Phase.generate in how.phases
+        self._reactions = _reactions_of(machine)
+        self._sequences = Sequences(session, gives_up=self._reactions.gives_up)
+        self._sequence_runs: dict[str, list[History]] = {}
+        session.stops_at_first = session.trials.settings.fail_fast or not how.report_multiple_bugs
         self._raised: dict[Kind, Violation] = {}
         """The violations that Hypothesis raised at this level. They have its steps as notes."""
         self._user_error: Exception | None = None
@@ -106,7 +106,7 @@ class _Search:
         for trials in () if self._is_futile() else session.levels:
             self._begin_level(trials)
             self._search_level()
-            if session.has_specific_problem or self._user_error is not None:
+            if session.seen or self._user_error is not None:
                 break
         if self._skip is not None and session.runs_started == runs_before:
             self._user_error = self._skip
@@ -115,7 +115,7 @@ class _Search:
         while self._user_error is None and (below := session.failing_below()) is not None:
             lower, trial = below
             self._begin_level(lower)
-            session.count_systematic(trial)
+            session.count_systematic(trial.history, is_generated=True)
             self._search_level()
             violations = self._shrink()
         self._add_notes()
@@ -137,7 +137,7 @@ class _Search:
             run = session.start_run()
             call_towards(session, run, tool)
             run.end(gives_up=False)
-            trial = session.end_run()
+            trial = session.trials.judged(session.end_run())
             if trial.history.effects:
                 return False
             session.tables.count_trial(trial, {})
@@ -148,32 +148,86 @@ class _Search:
         session = self._session
         session.begin_level(trials)
         self._raised.clear()
-        if trials is not session.levels[-1]:
-            # The machine's own level shrinks it, unless another problem ends the search before that.
-            session.passed_over.add(Kind(Mistake.NO_ROLLBACK.value))
 
     @property
     def _is_over(self) -> bool:
-        return self._user_error is not None or (self._stops_at_first and self._session.has_specific_problem)
+        return self._user_error is not None or self._session.is_over
+
+    @property
+    def _knows_enough(self) -> bool:
+        """Whether a problem is known, and no baseline needs all the others."""
+        return bool(self._session.seen) and not self._session.trials.settings.has_baseline
 
     def _search_level(self) -> None:
         session, examples = self._session, self._how.max_examples
-        trials = session.trials
+        trials, grid = session.trials, Grid(session, self._reactions)
         is_own = trials is session.levels[-1]
+        if self._is_systematic and self._reactions.calls_any_tool:
+            self._call_each_tool(grid)
+            if self._knows_enough and not session.has_rollback:
+                return
         if trials is session.levels[0] and trials.settings.faults:
             self._generate(int(examples * _FAULT_FREE_SHARE), fault_free=True)
-        if not is_own and not session.has_specific_problem:
-            self._generate(int(examples * _LOWER_LEVEL_SHARE))
-            self._add_systematic_runs(promotes=False)
-        if is_own or session.has_specific_problem:  # the level that is reported gets the whole budget
-            self._generate(examples)
-            self._add_systematic_runs(promotes=True)
+        self._fill(grid)
+        if not self._knows_enough:
+            self._generate(examples if is_own else int(examples * _LOWER_LEVEL_SHARE))
+            self._fill(grid)
+        if is_own and self._is_systematic and not self._is_over and not self._knows_enough:
+            grid.promote(self._promoted_max)
+            self._fill(grid)
+
+    def _call_each_tool(self, grid: Grid) -> None:
+        """Make the table of tools and the shortest sequences, and learn whether anything rolls them back."""
+        session, reactions, sequences = self._session, self._reactions, self._sequences
+        session.begin_search()
+        # The table comes first, because its scripts are the shortest, and a user may interrupt the search.
+        if not session.tools:
+            tabulate_tools(session, retries=reactions.retries, repeats=reactions.repeats)
+        if reactions.repeats and reactions.varies_arguments:
+            self._count(sequences.repeated_values)
+        self._count(sequences.stacks)
+        for history in self._count(sequences.writes_between_steps):
+            if not session.has_rollback and not history.is_aborted and not self._is_over:
+                grid.probe_rollback(history)
+        if not self._is_over:
+            judge_table_runs(session)
+
+    def _fill(self, grid: Grid) -> None:
+        """Close every cell. The agent's rollback may show only on the way, and then needs more sequences."""
+        session, sequences = self._session, self._sequences
+        if not self._is_systematic or self._is_over:
+            return
+        session.begin_search()
+        had_rollback = session.has_rollback
+        if self._reactions.calls_any_tool:
+            if had_rollback:
+                self._count(sequences.unwound, fails_last_call=True)
+                self._count(sequences.stacks, fails_last_call=True)
+            self._count(sequences.others_between_steps)
+            self._count(sequences.after_pivots)
+        grid.fill()
+        if session.has_rollback and not had_rollback:
+            self._fill(grid)
+
+    def _count(
+        self, make: Callable[[], Iterable[History]], *, fails_last_call: bool = False
+    ) -> list[History]:
+        """Judge the runs of a method of `Sequences` at this level. They are made only for the first."""
+        if self._is_over:
+            return []
+        if make.__name__ not in self._sequence_runs:
+            self._sequence_runs[make.__name__] = list(make())
+        for history in self._sequence_runs[make.__name__]:
+            self._session.count_systematic(history, fails_last_call=fails_last_call)
+        return self._sequence_runs[make.__name__]
 
     def _generate(self, examples: int, *, fault_free: bool = False) -> None:
-        """Run Hypothesis. It stops at a failure, so it is restarted with the known ones passed over."""
+        """Run Hypothesis. It stops at a new problem, so for a baseline it is restarted to find the others."""
         session = self._session
-        while not self._is_over:
-            session.begin_search(fault_free=fault_free, only_counts=len(self._raised) >= _RESTARTS_MAX)
+        while not self._is_over and session.runs.runs_left:
+            session.passed_over.update(session.seen)
+            only_counts = len(self._raised) >= _RESTARTS_MAX
+            session.begin_search(examples, fault_free=fault_free, only_counts=only_counts)
             how = settings(
                 self._how, max_examples=max(examples, 1), database=self._database(fault_free=fault_free)
             )
@@ -188,6 +242,8 @@ class _Search:
             if isinstance(failure, Violation):
                 self._raised[failure.kind] = failure
                 session.passed_over.add(failure.kind)
+                if self._knows_enough:
+                    return
             else:
                 self._user_error = failure
 
@@ -200,44 +256,13 @@ class _Search:
         stage = "no faults:" if fault_free else stage
         return _StageDatabase(self._how.database, stage, keeps_earlier=bool(self._raised))
 
-    def _add_systematic_runs(self, *, promotes: bool) -> None:
-        if self._is_over or Phase.generate not in self._how.phases:
-            return
-        session = self._session
-        session.begin_search()
-        # Each is a generator, which makes its runs only when those before it are exhausted.
-        searches: list[Iterator[Violation]] = []
-        gives_up = getattr(self._machine, "give_up", None) is not None
-        repeats = getattr(self._machine, "repeat_call", None) is not None
-        # A machine with a rule of its own decides how tools are called.
-        calls_any_tool = self._machine.call_tool is AgentRules.call_tool
-        # The table comes first, because its scripts are the shortest, and a user may interrupt the search.
-        if calls_any_tool and not session.tools:
-            retries = getattr(self._machine, "retry_failed_call", None) is not None
-            searches.append(tabulate_tools(session, retries=retries, repeats=repeats))
-        if repeats and getattr(self._machine, "call_with_other_arguments", None) is not None:
-            searches.append(set_values_again(session))
-        if calls_any_tool:
-            searches.append(unwind_after_each_tool(session, gives_up=gives_up))
-        if gives_up:
-            searches.append(reach_compensations(session))
-        if calls_any_tool:
-            searches.append(fail_each_tool(session))
-        searches.append(judge_table_runs(session))
-        searches.append(fill_matrix(session))
-        if promotes:
-            searches.append(promote(session, self._promoted_max, is_enough=lambda: self._is_over))
-        for _ in chain.from_iterable(searches):
-            if self._is_over:
-                return
-
     def _shrink(self) -> list[Violation]:
         """Return a violation of each kind to report, and shrink its example."""
         session = self._session
         violations = dict(self._raised)
         for kind, trial in session.seen.items():
             violations.setdefault(kind, Violation(trial, kind))
-        if self._stops_at_first and violations:
+        if session.stops_at_first and violations:
             first = min(violations, key=lambda kind: not is_specific(kind.problem))
             session.omitted.update(violations.keys() - {first})
             violations = {first: violations[first]}
@@ -250,7 +275,7 @@ class _Search:
         for text, gap in session.unmodelled_gaps():
             session.trials.runner.note(text, gap)
         level = session.trials.settings.level
-        if session.has_specific_problem and len(session.levels) > 1:
+        if session.seen and len(session.levels) > 1:
             levels = [trials.settings.level for trials in session.levels]
             session.notices.append(note(failed_level_note(levels, level)))
         if self._user_error is not None:
@@ -262,12 +287,32 @@ class _Search:
             session.notices.append(note(f"the search stopped early, at the first problem, because {why}"))
         elif Phase.generate in self._how.phases:
             session.note_untested()
+        if not session.runs.runs_left and not session.seen:
+            text = "the budget was used up before the search was complete. Raise runs or seconds"
+            session.trials.runner.note(text, "budget used up")
+
+
+def _reactions_of(machine: type[AgentRules]) -> Reactions:
+    def has(rule: str) -> bool:
+        return getattr(machine, rule, None) is not None
+
+    return Reactions(
+        calls_any_tool=machine.call_tool is AgentRules.call_tool,  # or else its own rule decides
+        gives_up=has("give_up"),
+        finishes=has("finish"),
+        retries=has("retry_failed_call"),
+        repeats=has("repeat_call"),
+        varies_arguments=has("call_with_other_arguments"),
+        crashes=has("crash"),
+    )
 
 
 def _run_hypothesis(machine: type[AgentRules], session: Session, how: settings) -> Exception | None:
     try:
         with independent_examples():
             run_state_machine_as_test(machine, settings=how)
+    except BudgetUsedUp:
+        return None
     except SearchEnded as ended:
         if isinstance(ended.error, Violation):
             return ended.error

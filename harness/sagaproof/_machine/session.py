@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
@@ -12,11 +11,12 @@ from hypothesis import currently_in_test_context, event
 from sagaproof._checks.analysis.agent_steps import can_roll_back
 from sagaproof._checks.mistakes import is_specific
 from sagaproof._machine.choices import Choices
-from sagaproof._machine.codegen import source_of
 from sagaproof._machine.live_run import LiveRun
+from sagaproof._machine.open_cells import OpenCells
 from sagaproof._machine.run_script import Kind, ScriptRun, ScriptRuns, can_be_judged, kind_of
 from sagaproof._machine.shrinking import run_if_possible, shrunk
-from sagaproof._machine.statistics import Matrix, Tables, ToolCount
+from sagaproof._machine.statistics import Tables, ToolCount
+from sagaproof._machine.systematic_runs import SystematicRuns
 from sagaproof._machine.untested_tools import untested_tools
 from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._model.history import History
@@ -27,12 +27,11 @@ from sagaproof._model.updates.judge import judged
 from sagaproof._problems.cause import Cause
 from sagaproof._run.agent import MissingField
 from sagaproof._run.unmodelled import UnmodelledRequests
-from sagaproof._search.campaign import ToolAnswers
+from sagaproof._search.campaign import Reach, ToolAnswers
 from sagaproof._search.candidates import cells_of
 from sagaproof._search.coverage import Coverage
+from sagaproof._search.explorer import Progress
 from sagaproof.errors import SagaproofError
-
-_CACHED_RUNS_MAX: Final = 256
 
 _STALL_MAX: Final = 20
 """Shrinking ends after this many attempts that fail to improve a replayable script and plan. Hypothesis
@@ -55,6 +54,10 @@ class SearchEnded(BaseException):
         self.error = error
 
 
+class BudgetUsedUp(BaseException):
+    """Ends the examples of Hypothesis."""
+
+
 @dataclass(slots=True)
 class Promotion:
     """`scripts` out of `of` were explored in `runs` runs, and `left` single faults were not tried."""
@@ -74,12 +77,18 @@ class Session:
     Attributes:
         levels: The runs of each level to search, lowest first. The last is the machine's own.
         trials: The runs of the current level, which in the end is the one that is reported.
+        runs: Makes the runs of the grid, for all levels.
+        cells: The cells of this level that are still open.
+        unexplained: The examples whose faults have together led to a new row of the grid.
+        is_cut_short: Whether runs that were due at this level have been left out.
+        stops_at_first: Whether the search ends with the first specific problem.
+        has_rollback: Whether the agent offers `give_up`, or has compensated anything in any run.
         seen: The first example of each kind that any counted run of this level has shown.
         found: The shrunk trial of each kind that is reported.
         first: The number of the example, from 1, that first showed each kind.
         passed_over: The kinds that no longer fail an example.
         omitted: The kinds that were seen, but are not reported because the search stops at the first.
-        promoted: The scripts that were the first to reach a cell of the fault matrix.
+        promoted: The scripts that were the first examples to have a fault in a cell.
         unmodelled: The requests that a dialect lacks. Their runs are neither judged nor counted.
         tools: The answers about each tool that has had an effect in its systematic run.
         updating_tools: Those of them that update an object, with the arguments that may hold the new value.
@@ -88,11 +97,13 @@ class Session:
         unjudged: Further runs behind those answers, whose faults belong to a higher level than the first.
         notices: Where the search stopped, and the compensations that never ran. None fails the machine.
         on_problem: Is called when a level first shows a kind of problem, long before the search ends.
+        on_progress: Is called after each run of the grid and each example.
     """
 
     def __init__(self, levels: Sequence[ScriptRuns], vocabulary: Vocabulary) -> None:
         self.levels = levels
         self.vocabulary = vocabulary
+        self.runs = SystematicRuns(levels[-1])
         self.begin_level(levels[-1])
         trials = self.trials
         self.unmodelled = UnmodelledRequests(trials.runner.world.state)
@@ -108,6 +119,8 @@ class Session:
         self.unjudged: list[tuple[Script, Injection]] = []
         self.notices: list[Notice] = []
         self.on_problem: Callable[[Cause], None] = lambda _cause: None
+        self.on_progress: Callable[[Progress], None] = lambda _progress: None
+        self.stops_at_first = self.has_rollback = False
         self.promotion: Promotion | None = None
         self.runs_started = 0
         self._is_fault_free = self._only_counts = False
@@ -116,13 +129,16 @@ class Session:
         self._stalled = 0
         self._run: LiveRun | None = None
         self._tools_used: set[str] = set()
-        self._has_rollback = False
+        self._examples_left = 0
 
     def begin_level(self, trials: ScriptRuns) -> None:
         """Search at one of the `levels`. What was found or tried at another does not count for it."""
         self.trials = trials
         self.choices = Choices(self.vocabulary, trials)
-        self.matrix = Matrix(trials.settings.faults)
+        self.runs.keeps_faulted_runs = trials is not self.levels[-1]
+        self.cells = OpenCells(trials)
+        self.unexplained: list[History] = []
+        self.is_cut_short = False
         self.coverage = Coverage()
         self.seen: dict[Kind, ScriptRun] = {}
         self._by_cause: dict[Cause, ScriptRun] = {}
@@ -130,18 +146,28 @@ class Session:
         self.first: dict[Kind, int] = {}
         self.passed_over: set[Kind] = set()
         self.omitted: set[Kind] = set()
-        self.promoted: dict[str, tuple[Script, Plan]] = {}
+        self.promoted: dict[str, Script] = {}
         self.has_judged_table = False
         self._cells: set[object] = set()
-        self._fault_free: OrderedDict[str, History] = OrderedDict()
+        self._counted: set[History] = set()
 
     @property
     def has_specific_problem(self) -> bool:
         """Whether this level has shown a problem at which the search may stop."""
         return _has_specific(self.seen)
 
-    def begin_search(self, *, fault_free: bool = False, only_counts: bool = False) -> None:
+    @property
+    def is_over(self) -> bool:
+        """Whether the search ends at once, because it stops at the first problem and has one."""
+        return self.stops_at_first and self.has_specific_problem
+
+    def report_progress(self, faults: int, runs_left: int) -> None:
+        """Pass on that `runs_left` runs with this many faults are due."""
+        self.on_progress(Progress(faults, self.runs.count, runs_left, len(self.seen)))
+
+    def begin_search(self, examples: int = 0, *, fault_free: bool = False, only_counts: bool = False) -> None:
         """Count examples again. Unless it `only_counts`, fail for any kind that is not passed over."""
+        self._examples_left = examples
         self._is_shrinking, self._smallest = False, None
         self._is_fault_free, self._only_counts = fault_free, only_counts
 
@@ -170,7 +196,7 @@ class Session:
             return
         has_faults = bool(self.trials.runner.world.gate.plan)
         try:
-            trial = self.end_run()
+            trial = self.trials.judged(self.end_run())
         except MissingField:
             if not has_faults:
                 raise
@@ -187,6 +213,8 @@ class Session:
         known = self._smallest
         kind = self._failing_kind(trial)
         if kind is None:
+            if not self._is_shrinking and not self.runs.runs_left:
+                raise BudgetUsedUp
             self._stalled += 1
             if known is not None and self._stalled == _STALL_MAX and self.replayed(known) is not None:
                 raise SearchEnded(known)
@@ -196,8 +224,8 @@ class Session:
         self._is_shrinking, self._smallest = True, Violation(trial, kind)
         raise self._smallest
 
-    def end_run(self) -> ScriptRun:
-        """End the current run, and return it with its verdicts. It is not counted."""
+    def end_run(self) -> History:
+        """End the current run, and return its history. It is neither judged nor counted."""
         run = self._run
         assert run is not None
         history = run.finish()
@@ -207,7 +235,7 @@ class Session:
                 "the agent called its model from changing threads, so some examples ended early",
                 "examples cut short",
             )
-        return self.trials.judged(self._compared(history))
+        return self._compared(history)
 
     def _failing_kind(self, trial: ScriptRun) -> Kind | None:
         """Return the kind of problem with which an example fails the current search."""
@@ -266,17 +294,48 @@ class Session:
                     return lower, trial
         return None
 
-    def count_systematic(self, trial: ScriptRun) -> Violation | None:
-        """Count a run that was not generated. Return its violation if that is of a new kind."""
-        if not can_be_judged(trial.history):
+    def run_if_possible(self, script: Script, plan: Plan) -> History | None:
+        """Run a plan, unless the script lacks one of its points or the budget is used up."""
+        if not self.runs.runs_left:
+            self.is_cut_short = True
             return None
-        new = [kind for kind in trial.problems if kind not in self.seen and kind not in self.passed_over]
-        self._count_run(trial, {})
-        return Violation(trial, new[0]) if new else None
+        return run_if_possible(self.trials, script, plan, self.runs.fault_free(script))
 
-    def judge_promoted(self, history: History) -> Violation | None:
-        """Judge and count a run that was not generated. Return its violation if that is of a new kind."""
-        return self.count_systematic(self.trials.judged(history))
+    def count_systematic(
+        self, history: History, *, is_generated: bool = False, fails_last_call: bool = False
+    ) -> None:
+        """Judge and count a run that Hypothesis did not make, and open the cells that it reaches.
+
+        It `is_generated` if its script goes back to an example.
+        """
+        if not can_be_judged(history):
+            return
+        trial = self.trials.judged(history)
+        if history not in self._counted:
+            self._count_run(trial, {})
+        if not history.plan:  # the grid may ask for it again, as the start of another cell
+            self._counted.add(history)
+        self._open_cells(trial, is_generated=is_generated, fails_last_call=fails_last_call)
+
+    def _open_cells(self, trial: ScriptRun, *, is_generated: bool, fails_last_call: bool = False) -> None:
+        """As in `@explore`, a plan that fails below level strict gets no further fault."""
+        settings = self.trials.settings
+        if trial.plan and _has_specific(trial.problems) and settings.profile.is_lenient:
+            self.is_cut_short = self.is_cut_short or not settings.has_baseline
+            if not settings.has_baseline:
+                return
+        self.cells.add(trial, is_generated=is_generated, fails_last_call=fails_last_call)
+
+    def conclude(self) -> None:
+        """Finish the campaign of the level at which the search has ended."""
+        unfinished = ""
+        if not self.trials.settings.faults:
+            unfinished = "no faults were requested (faults=0)"
+        elif self.cells or self.is_cut_short:
+            unfinished = "the search stopped at a problem" if self.seen else "the search ended early"
+            unfinished = unfinished if self.runs.runs_left else "the budget ran out"
+        reach = Reach(frozenset(self.cells.possible), unfinished)
+        self.trials.conclude(self.found, {kind.problem for kind in self.omitted}, reach)
 
     def unmodelled_gaps(self) -> Iterator[tuple[str, str]]:
         """Yield the text and the name of a gap for each request that a dialect does not model."""
@@ -294,7 +353,7 @@ class Session:
             if tool not in self.unmodelled.by_tool:
                 self.trials.runner.note(f"the tool {tool} {text}", f"the tool {tool}")
         # Without a rollback, no run could have compensated anything.
-        ignored = {"uncalled"} if self._has_rollback else {"uncalled", "uncompensated"}
+        ignored = {"uncalled"} if self.has_rollback else {"uncalled", "uncompensated"}
         gaps = self.coverage.gaps(declared)
         self.notices += [gap._replace(fails=False) for gap in gaps if gap.kind not in ignored]
         if unmarked := [name for name, tool in self.tools.items() if tool.omits_is_error]:
@@ -326,29 +385,21 @@ class Session:
             # of a tool, which is watched for writes that bypass the interceptors and is several times slower.
             self._tools_used |= tools
             if self.trials.runner.has_observed_services:
+                self.runs.forget()
                 self.trials.run(replace(script, name=f"with {len(self._tools_used)} tools"), EMPTY, None)
                 return self.trials.of(script, history.plan).history
-            self._fault_free_run(script)
+            self.runs.fault_free(script)
         if not history.plan:
             history = judged(history, None)
             history.twin = history
             return history
-        return self.trials.runner.compared(history, self._fault_free_run(script))
-
-    def _fault_free_run(self, script: Script) -> History:
-        key = source_of(script)
-        if key not in self._fault_free:
-            self._fault_free[key] = self.trials.fault_free(script)
-            if len(self._fault_free) > _CACHED_RUNS_MAX:
-                self._fault_free.popitem(last=False)
-        return self._fault_free[key]
+        return self.trials.runner.compared(history, self.runs.fault_free(script))
 
     def _count_run(self, trial: ScriptRun, rule_of: Mapping[str, str]) -> None:
         self.trials.kept(trial)
         self.tables.count_trial(trial, rule_of)
-        self.matrix.add(trial)
         self.coverage.add(trial.history)
-        self._has_rollback |= bool(trial.history.asked_at) and can_roll_back(trial.history)
+        self.has_rollback |= _shows_rollback(trial.history)
         for kind, (_, cause) in trial.problems.items():
             if kind not in self.seen:
                 self.on_problem(cause)
@@ -361,14 +412,32 @@ class Session:
 
     def _count(self, trial: ScriptRun, rule_of: Mapping[str, str]) -> None:
         self._count_run(trial, rule_of)
+        self._open_cells_of_example(trial)
+        self._examples_left = max(0, self._examples_left - 1)
+        self.report_progress(0 if self._is_fault_free else self.trials.settings.faults, self._examples_left)
         cells = cells_of(trial.history)
         if not self._cells.issuperset(cells):
             self._cells.update(cells)
-            self.promoted.setdefault(repr(trial.script), (trial.script, trial.plan))
+            self.promoted.setdefault(repr(trial.script), trial.script)
         if currently_in_test_context():
             event(f"the saga reported {trial.history.claim}")
             for where, _ in cells:
                 event(f"fault at {where.operation}")
+
+    def _open_cells_of_example(self, trial: ScriptRun) -> None:
+        """The points before a fault are also those of the run without it, where a fault can be added."""
+        if trial.plan:
+            fault_free = self.runs.fault_free(trial.script)
+            if not fault_free.is_aborted:
+                self.cells.add(ScriptRun.unjudged(fault_free), is_generated=True)
+        if len(trial.plan) > 1 and self.cells.has_new_row(trial.history):
+            self.unexplained.append(trial.history)
+        if len(trial.plan) < max(2, self.trials.settings.faults):
+            self._open_cells(trial, is_generated=True)
+
+
+def _shows_rollback(history: History) -> bool:
+    return bool(history.asked_at) and (can_roll_back(history) or bool(history.compensations))
 
 
 def _has_specific(kinds: Iterable[Kind]) -> bool:

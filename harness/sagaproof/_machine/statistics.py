@@ -10,55 +10,13 @@ from sagaproof._machine.run_script import ScriptRun, classes_by_point
 from sagaproof._machine.tool_effects import activity_in, without_closing_calls
 from sagaproof._model.event import ToolRequested, ToolReturned
 from sagaproof._model.history import History
-from sagaproof._model.plan import Injection
-from sagaproof._model.point import Phase
 from sagaproof._run.unmodelled import assumed_route
-from sagaproof._search.retries import is_retried
 
 
 def _reason(error: str) -> str:
     """Return an error as one line. Frameworks put the arguments first and the cause last."""
     text = " ".join(error.split())
     return text if len(text) <= 300 else f"{text[:100]} ... {text[-195:]}"
-
-
-class Matrix:
-    """The faults that each operation has had in each phase, and the smallest run that reaches it."""
-
-    def __init__(self, faults_max: int) -> None:
-        self.reached: dict[tuple[str, Phase], History] = {}
-        self._tried: set[tuple[str, Phase, str, int]] = set()
-        self._faults_max = faults_max
-
-    def add(self, trial: ScriptRun) -> None:
-        """Note the faults of a run, and where it or its fault-free run could take another."""
-        # In a run that fails with several faults, the problem of one may hide that of another.
-        if not trial.violated or len(trial.plan) == 1:
-            classes = classes_by_point(trial.history)
-            for injection in trial.plan:
-                # A fault that a retry got over has not reached the error path.
-                if not is_retried(injection, trial.history):
-                    self._tried.add((*classes[injection.point][:2], injection.fault, injection.times))
-        for history in () if trial.violated else (trial.history, trial.history.twin):
-            if history is not None and len(history.plan) < self._faults_max:
-                self._add_steps(history)
-
-    def _add_steps(self, history: History) -> None:
-        classes, faulted = classes_by_point(history), {one.point for one in history.plan}
-        last = max((n for n, point in enumerate(classes) if point in faulted), default=-1)
-        for where in list(classes.values())[last + 1 :]:
-            known = self.reached.get(where[:2])
-            if where.phase is not Phase.JOURNAL and (known is None or _size(history) < _size(known)):
-                self.reached[where[:2]] = history
-
-    def has_tried(self, step: tuple[str, Phase], injection: Injection) -> bool:
-        """Return whether an operation has had a fault of this name and duration in a phase."""
-        return (*step, injection.fault, injection.times) in self._tried
-
-
-def _size(history: History) -> tuple[int, int, int]:
-    """Prefer runs in which every call succeeds, since a fault in a call that fails anyway shows little."""
-    return (len(history.plan), not history.smooth, len(history.calls))
 
 
 @dataclass(slots=True)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import chain
 from typing import Final
@@ -10,13 +10,14 @@ from typing import Final
 from sagaproof._checks.analysis.agent_steps import can_roll_back, said_to_model
 from sagaproof._checks.analysis.escalation_cause import names_timeout
 from sagaproof._machine.arguments import Signature
-from sagaproof._machine.explore_new_scripts import call_towards, first_and_last, had_effect
-from sagaproof._machine.session import Session, Violation
+from sagaproof._machine.reactions import with_retry
+from sagaproof._machine.sequences import call_towards, had_effect
+from sagaproof._machine.session import Session
 from sagaproof._machine.tool_action import ToolAction
 from sagaproof._model.claim import Claim
 from sagaproof._model.fault import applicable
 from sagaproof._model.fault_table import FAULTS
-from sagaproof._model.history import History
+from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import words_of
 from sagaproof._model.plan import EMPTY, Injection
 from sagaproof._model.point import Phase
@@ -28,7 +29,7 @@ _FAULTS: Final = ("422", "503", "timeout", "lost", "commit-fails")
 _APPLIED_500: Final = "500-applied"
 
 
-def tabulate_tools(session: Session, *, retries: bool, repeats: bool) -> Iterator[Violation]:
+def tabulate_tools(session: Session, *, retries: bool, repeats: bool) -> None:
     """Fill `session.tools`, with runs that are judged like any others.
 
     The model calls a tool again after an error if it `retries`, and after a success if it `repeats`.
@@ -44,7 +45,7 @@ def tabulate_tools(session: Session, *, retries: bool, repeats: bool) -> Iterato
         has_effect = had_effect(run, call)
         can_call_again = run.can_call(tool)
         run.end(gives_up=run.progress.failed)
-        usual = session.end_run().history
+        usual = session.end_run()
         if call is None or not has_effect or usual.is_aborted:
             continue
         if arguments := _new_values(call, usual, vocabulary.tools[tool]):
@@ -52,8 +53,9 @@ def tabulate_tools(session: Session, *, retries: bool, repeats: bool) -> Iterato
         table = _Table(session, tool, usual, retries=retries and can_call_again)
         for history in chain(table.with_faults(), table.repeated() if repeats and can_call_again else ()):
             session.table_runs.append(history)
-            if (violation := session.judge_promoted(history)) is not None:
-                yield violation
+            session.count_systematic(history)
+            if session.is_over:
+                return
         session.tools[tool] = table.answers()
 
 
@@ -66,7 +68,7 @@ def _new_values(call: ToolCall, usual: History, signature: Signature) -> list[st
     return [name for name, value in call.args.items() if name in signature and str(value) not in objects]
 
 
-def judge_table_runs(session: Session) -> Iterator[Violation]:
+def judge_table_runs(session: Session) -> None:
     """Judge the runs of the table with the checks of this level, if it has their faults.
 
     If the search ends at this level, the faults of the machine's own level count, since the table shows them.
@@ -74,16 +76,13 @@ def judge_table_runs(session: Session) -> Iterator[Violation]:
     runs = () if session.has_judged_table else session.table_runs
     session.has_judged_table = True
     for history in runs:
-        if (violation := session.judge_promoted(history)) is not None:
-            yield violation
+        session.count_systematic(history)
     trials = session.trials
-    widest = session.levels[-1] if session.has_specific_problem else trials
+    widest = session.levels[-1] if session.seen else trials
     for script, injection in session.unjudged if (_APPLIED_500, 1) in widest.kinds else ():
-        fault_free = trials.fault_free(script)
+        fault_free = session.runs.fault_free(script)
         if any(injection in place.fitting for place in widest.places(fault_free)):
-            history = trials.run(script, EMPTY.plus(injection), fault_free)
-            if (violation := session.judge_promoted(history)) is not None:
-                yield violation
+            session.count_systematic(trials.run(script, EMPTY.plus(injection), fault_free))
 
 
 class _Table:
@@ -94,7 +93,7 @@ class _Table:
         self._trials = session.trials
         self._tool = tool
         self._usual = usual
-        self._script = _with_retry(usual.script) if retries else usual.script
+        self._script = with_retry(usual.script) if retries else usual.script
         self._faulted: list[tuple[Injection, ToolAction]] = []
         self._repeat: ToolAction | None = None
 
@@ -105,7 +104,7 @@ class _Table:
             return
         own = ToolAction(usual, usual).history.calls
         calls = (call for call in own if call.started > usual.asked_at[-1] and call.phase is Phase.FORWARD)
-        points = {call.first.point for call in first_and_last(calls)}
+        points = {call.first.point for call in _first_and_last(calls)}
         fault_free = trials.fault_free(self._script)
         for place in trials.places(usual):
             for injection in place.fitting if place.point in points else ():
@@ -230,8 +229,9 @@ def _any_of(answers: list[bool | None]) -> bool | None:
     return None if not answers or None in answers else False
 
 
-def _with_retry(script: Script) -> Script:
-    """Return a script whose last call is requested again if it fails."""
-    (last,) = calls_of(script.calls[-1])
-    retry = last._replace(call_id=f"{last.call_id}_retry")
-    return replace(script, calls=(*script.calls[:-1], last._replace(if_failed=(retry,))))
+def _first_and_last(calls: Iterable[Call]) -> list[Call]:
+    """Drop the calls in the middle of a loop."""
+    by_place: dict[tuple[str, str], list[Call]] = {}
+    for call in calls:
+        by_place.setdefault((call.operation.full, call.first.site), []).append(call)
+    return [call for repeated in by_place.values() for call in (repeated[0], repeated[-1])]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -201,7 +201,7 @@ class PytestSession:
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, object, object]:
         __tracebackhide__ = True
-        with nullcontext() if self._options is None else invoked(self._options.invocation_for(item.nodeid)):
+        with self._for_machines(item):
             try:
                 result = yield
             except Exception:  # an SDK wraps the error of a dialect in one of its own
@@ -211,6 +211,16 @@ class PytestSession:
         if item.nodeid in self._worlds:
             self._worlds.pop(item.nodeid).fail_on_leaks()
         return result
+
+    @contextmanager
+    def _for_machines(self, item: pytest.Item) -> Iterator[None]:
+        """Give any machine that a test runs the options of the session, and a line for its progress."""
+        if self._options is None:
+            yield
+            return
+        invocation = self._options.invocation_for(item.nodeid)
+        with show_progress(self._config) as line, invoked(invocation._replace(on_progress=line)):
+            yield
 
     # Explored tests -------------------------------------------------------------------------------------
 

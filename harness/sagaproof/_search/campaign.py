@@ -180,6 +180,13 @@ class ToolAnswers(NamedTuple):
     rows: tuple[Row, ...] = ()
 
 
+class Reach(NamedTuple):
+    """The cells at which a machine could inject a fault, and why it may have left some, if it did."""
+
+    possible: frozenset[tuple[PointClass, str]] = frozenset()
+    unfinished: str = "only one example was run"
+
+
 @dataclass(slots=True)
 class Sample:
     """The extra data of a campaign whose scripts and plans were generated, not enumerated.
@@ -193,6 +200,7 @@ class Sample:
     shrunk: tuple[str, ...] = ()
     tests: dict[str, RegressionTest] = field(default_factory=dict)
     tools: tuple[ToolAnswers, ...] = ()
+    reach: Reach = field(default_factory=Reach)
 
 
 @dataclass(slots=True)

@@ -1,4 +1,4 @@
-"""Collect generated runs into a campaign that makes no claim to be complete."""
+"""Collect the runs of a machine into a campaign. They cover the cells of a grid, and not every plan."""
 
 from __future__ import annotations
 
@@ -9,12 +9,13 @@ from typing import NamedTuple
 
 from sagaproof._checks.base import without_fates
 from sagaproof._checks.protocol import RunName
+from sagaproof._coverage.results import CodeFound
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY
 from sagaproof._model.point import PointClass
 from sagaproof._problems.cause import Cause
 from sagaproof._run.runner import Runner
-from sagaproof._search.campaign import Campaign, Sample
+from sagaproof._search.campaign import Campaign, Reach, Sample
 from sagaproof._search.candidates import cells_of
 from sagaproof._search.collector import Collector, plan_size
 from sagaproof._search.conclusion import Conclusion
@@ -89,6 +90,8 @@ class Sampler:
         self,
         shrunk: Iterable[tuple[JudgedRun, Iterable[PointClass], str | None]],
         omitted: Container[str] = (),
+        reach: Reach | None = None,
+        code: CodeFound | None = None,
     ) -> Campaign:
         """Return the campaign, with the findings of the `shrunk` runs and of each cause that they lack.
 
@@ -101,6 +104,7 @@ class Sampler:
             name = f"shrunk example {number}"
             examples[name] = self._count(name, run, reached)
             shows[name] = {cause for cause in run.causes if mistake in {None, cause.mistake}}
+        self._sample.reach = reach or Reach()
         self._sample.shrunk = tuple(examples)
         shown = {cause for causes in shows.values() for cause in causes}
         for cause, example in self._smallest.items():
@@ -119,7 +123,7 @@ class Sampler:
                 histories[name, EMPTY] = history.twin
         Conclusion(self._worker, self.evaluator, self._collector, stores).conclude_sample(histories)
         self._collector.add(*self._worker.runner.notices())
-        self._collector.set_measurements(time.perf_counter() - self._began, None)
+        self._collector.set_measurements(time.perf_counter() - self._began, code)
         return self._collector.campaign
 
     def _fault_free_result(self, history: History) -> RunResult:

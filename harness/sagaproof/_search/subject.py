@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, NamedTuple
@@ -58,6 +58,7 @@ class Subject:
     ruled: Ruled | None = None
     state: Callable[..., object] | None = None
     fixtures: Fixtures = no_fixtures
+    turn_invariants: tuple[Callable[..., object], ...] = ()
 
     def all_scripts(self) -> Iterator[Script]:
         """Each script, followed by its variants that are abandoned after each call."""
@@ -80,7 +81,6 @@ def runner_of(
     settings: Settings,
     world: WorldHandle | None = None,
     *,
-    turn_invariants: Iterable[Callable[..., object]] = (),
     sites: bool = True,
 ) -> Iterator[Runner]:
     """Set up a runner for a subject. `world` defaults to one built from its systems and is closed on exit."""
@@ -91,7 +91,7 @@ def runner_of(
             subject.driver,
             claim=subject.claim,
             invariants=subject.invariants,
-            turn_invariants=turn_invariants,
+            turn_invariants=subject.turn_invariants,
             state=subject.state,
             fixtures=subject.fixtures,
             limits=settings.limits,

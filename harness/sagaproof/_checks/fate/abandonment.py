@@ -9,7 +9,7 @@ from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import GaveUp
-from sagaproof._model.history import History
+from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import MCP_RESULT
 
@@ -25,11 +25,12 @@ class Abandonment:
         if not self._has_no_rollback:
             return False
         step = step_of(self._steps, self._history.calls[effect.call])
+        for undo in undos_for(self._history, effect):
+            is_own = step is not None and step.is_at_work(undo.started)
+            if is_own or not self._history.is_routine(undo):
+                return False  # its undo was attempted, so the effect remains because that failed
         if step is None:
             return True
-        for undo in undos_for(self._history, effect):
-            if step.is_at_work(undo.started):
-                return False  # the tool tried to clean up, so the effect remains because that failed
         return not self._is_half_done(step) or self._is_named_to_model(effect, step)
 
     def stands_alone(self, effect: Effect) -> bool:
@@ -53,13 +54,20 @@ class Abandonment:
         # Any other outcome claims that the task was completed or dealt with, which is a mistake of its own.
         if history.claim is not Claim.RAISED or history.asserted or not history.asked_at:
             return False
-        if can_roll_back(history):
+        if can_roll_back(history) or any(map(self._undoes_another_step, history.compensations)):
             return False
         # Inside a tool call, these are the model's choice or that tool's own clean-up.
         reactions = (*history.undo_calls, *(history.calls[case.call] for case in history.cases))
         if any(step_of(self._steps, call) is None for call in reactions):
             return False
         return self._is_unfinished
+
+    def _undoes_another_step(self, undo: Call) -> bool:
+        """Return whether a failed tool call has started a rollback of the calls before it."""
+        if undo.undoes is None or undo.undoes.call is None or undo.index in self._history.requested_undos:
+            return False
+        step = step_of(self._steps, self._history.calls[undo.undoes.call])
+        return step is not None and not step.is_at_work(undo.started)
 
     @property
     def _is_unfinished(self) -> bool:

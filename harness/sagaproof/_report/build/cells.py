@@ -12,13 +12,15 @@ from sagaproof._model.operation import Operation
 from sagaproof._model.point import Phase, PointClass
 from sagaproof._report.formatting import one_line
 from sagaproof._report.schema import GridCellPart
-from sagaproof._search.campaign import Campaign, Cell
+from sagaproof._search.campaign import Campaign, Cell, Reach
 
 NOT_IN_SHARD: Final = "not in this shard: "
 """Prefix of the reason for a cell that this shard has no plan for. The rest applies if no shard has one."""
 
 NO_RUN: Final = "no run "
 """Prefix of the least specific reasons for an unreachable cell, which a merge replaces by any other."""
+
+_ONLY_COMPENSATIONS: Final = "at this level, only compensations get a second fault"
 
 
 class CellState(StrEnum):
@@ -61,7 +63,7 @@ def grid_cell(campaign: Campaign, operation: Operation, where: PointClass, fault
     if reason:
         return empty_cell(CellState.EXCLUDED, reason)
     if campaign.sample is not None:
-        return _unsampled(campaign, where, fault)
+        return _untried(campaign, campaign.sample.reach, where, fault)
     return _unexplored(campaign, where, fault)
 
 
@@ -117,14 +119,18 @@ def _counted(cell: Cell, reason: str) -> GridCellPart:
     )
 
 
-def _unsampled(campaign: Campaign, where: PointClass, fault: str) -> GridCellPart:
-    """Return a cell that no generated example met. It counts as skipped unless none could have."""
-    follows_a_fault = where.attempt == "retry" and where.phase is not Phase.UNDO
-    if follows_a_fault and campaign.settings.profile.is_lenient:
-        return empty_cell(CellState.UNREACHABLE, "at this level, only compensations get a second fault")
-    if FAULTS[fault].needs_key and campaign.facts is not None and not campaign.facts.keys:
-        return empty_cell(CellState.UNREACHABLE, "no call here carries a key")
-    return empty_cell(CellState.SKIPPED, "no generated example had this fault here")
+def _untried(campaign: Campaign, reach: Reach, where: PointClass, fault: str) -> GridCellPart:
+    """Return a cell that a machine has no run for. It counts as skipped unless no run could have had it."""
+    if (where, fault) in reach.possible:
+        return empty_cell(CellState.SKIPPED, reach.unfinished or "its run could not be judged")
+    if where.phase is not Phase.UNDO and where.attempt == "retry" and campaign.settings.profile.is_lenient:
+        return empty_cell(CellState.UNREACHABLE, _ONLY_COMPENSATIONS)
+    is_known_row = any(at == where for at, _ in reach.possible)
+    if reach.unfinished and not is_known_row:
+        return empty_cell(CellState.SKIPPED, reach.unfinished)
+    if not is_known_row and where.phase is not Phase.UNDO and campaign.settings.profile.is_lenient:
+        return empty_cell(CellState.UNREACHABLE, _ONLY_COMPENSATIONS)
+    return empty_cell(CellState.UNREACHABLE, _why_unreachable(campaign, where, fault))
 
 
 def _why_unfinished(campaign: Campaign) -> str:

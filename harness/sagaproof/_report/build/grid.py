@@ -58,6 +58,10 @@ def _columns(campaign: Campaign) -> tuple[str, ...]:
     """Return the faults in use, simplest first. A fault that is excluded everywhere has no column."""
     used = {fault for _, fault in campaign.cells}
     kinds = {fault.name for fault in campaign.settings.kinds()}
+    if campaign.sample is not None and campaign.sample.reach.possible:
+        # The rest cannot occur, such as the cancellation of a synchronous agent.
+        excluded = {name.removesuffix("/all") for _, name in campaign.excluded}
+        kinds &= {fault for _, fault in campaign.sample.reach.possible} | excluded
     everywhere = [name for operation, name in campaign.excluded if operation == "*"]
     left_out = {
         kind

@@ -14,7 +14,7 @@ from typing import Any, Final, Protocol, TypeAlias
 from sagaproof._intercept.network_guard import unguarded
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
-from sagaproof._search.parallel.executor import BatchResult, LocalExecutor
+from sagaproof._search.parallel.executor import BatchResult, LocalExecutor, MadeRuns, Run
 from sagaproof._search.pruning import Pair
 from sagaproof.errors import WorkerDied
 
@@ -30,7 +30,7 @@ _BATCHES: Final = 3
 
 _AHEAD: Final = 2
 
-Batch: TypeAlias = "Sequence[Plan] | Sequence[Pair]"
+Batch: TypeAlias = "Sequence[Plan] | Sequence[Pair] | Sequence[Run]"
 
 
 class BatchLost(Exception):
@@ -43,7 +43,7 @@ class Pool(Protocol):
     workers: int
 
     def submit(self, work: str, script: str, batch: Batch) -> Future[Any]:
-        """Call `Worker.run` or `Worker.compare` in a worker. Raise `BrokenExecutor` if one has died."""
+        """Call the method `work` of a `Worker`. Raise `BrokenExecutor` if one has died."""
 
     def result(self, future: Future[Any]) -> Any:
         """Wait for a result. Raise `BrokenExecutor` if a worker died, or `BatchLost` if a retry is futile."""
@@ -111,6 +111,10 @@ class BatchExecutor:
             yield from compared.alike
             if compared.error is not None:
                 raise compared.error
+
+    def make(self, runs: Sequence[Run]) -> Iterator[MadeRuns]:
+        """Make the runs of a machine, and yield their histories in order."""
+        return self._in_order("make", OPAQUE.name, iter(runs), len(runs))
 
     def _in_order(self, work: str, script: str, items: Iterator[Any], count: int) -> Iterator[Any]:
         """Yield the result of each batch, keeping a few batches in flight."""

@@ -8,6 +8,7 @@ from typing import NamedTuple, Protocol
 
 from sagaproof._model.history import History
 from sagaproof._model.plan import EMPTY, Plan
+from sagaproof._model.script import Script
 from sagaproof._run.environment import Notes
 from sagaproof._run.runner import Runner
 from sagaproof._search.evaluate import Evaluator, Statistics
@@ -38,6 +39,24 @@ class AuditResult(NamedTuple):
     error: SagaproofError | None = None
 
 
+class Run(NamedTuple):
+    """A plan with a script that the subject does not list, because a machine has generated it."""
+
+    script: Script
+    plan: Plan
+
+    def __str__(self) -> str:
+        return str(self.plan)
+
+
+class MadeRuns(NamedTuple):
+    """The history of each `Run` of a batch, or None if it was aborted or raised. It took `runs` runs."""
+
+    histories: Sequence[History | None]
+    runs: int
+    notes: Notes
+
+
 class PlanExecutor(Protocol):
     """Runs the plans of one campaign. Scripts go by name, and their fault-free runs are made beforehand."""
 
@@ -65,6 +84,8 @@ class Worker:
         self.settings = settings
         self._scripts = {script.name: script for script in subject.all_scripts()}
         self.baselines = baselines
+        self._portable_twins: dict[History, History] = {}
+        """Runs that share a fault-free run share its copy, which is then pickled once for a batch."""
 
     def run(self, script: str, plans: Iterable[Plan]) -> BatchResult:
         """Run plans up to the first error."""
@@ -90,6 +111,27 @@ class Worker:
         except SagaproofError as error:
             return AuditResult(alike, error)
         return AuditResult(alike)
+
+    def make(self, _script: str, runs: Iterable[Run]) -> MadeRuns:
+        """Make runs without judging them."""
+        before = self.runner.runs
+        histories = [self._portable_history(run) for run in runs]
+        return MadeRuns(histories, self.runner.runs - before, self.runner.export_notes())
+
+    def _portable_history(self, run: Run) -> History | None:
+        name = repr(run.script)
+        self._scripts[name] = run.script
+        try:
+            history = self.history(name, run.plan)
+        except SagaproofError:
+            return None
+        if history.is_aborted or (history.twin is not None and history.twin.is_aborted):
+            return None
+        portable = history.bare()
+        if history.twin is not None:
+            twin = portable.twin = self._portable_twins.setdefault(history.twin, history.twin.bare())
+            twin.twin = twin
+        return portable
 
     def history(self, script: str, plan: Plan) -> History:
         """Run one plan."""

@@ -22,13 +22,20 @@ def executor_for(worker: Worker, evaluator: Evaluator, note: Callable[[str], Non
     local = LocalExecutor(worker, evaluator)
     if settings.workers == 1 and not settings.executor:
         return local
+    # Real crashes fork, which is unsafe in a process that has executor threads.
+    return pool_for(worker, note, None if settings.crash == "real" else local)
+
+
+def pool_for(
+    worker: Worker, note: Callable[[str], None], local: LocalExecutor | None = None
+) -> BatchExecutor:
+    """Return a forking or cluster executor. It leaves small amounts of work to `local`, if that is given."""
     from sagaproof._search.parallel.fork_pool import ForkPool  # noqa: PLC0415  # loads multiprocessing
 
-    # Real crashes fork, which is unsafe in a process that has executor threads.
-    fallback = None if settings.crash == "real" else local
+    settings = worker.settings
     if settings.executor:
-        return BatchExecutor(partial(_remote_pool, worker.subject, settings), fallback, note, remote=True)
-    return BatchExecutor(partial(ForkPool, settings.workers, worker), fallback, note)
+        return BatchExecutor(partial(_remote_pool, worker.subject, settings), local, note, remote=True)
+    return BatchExecutor(partial(ForkPool, settings.workers, worker), local, note)
 
 
 def _remote_pool(subject: Subject, settings: Settings) -> Pool:

@@ -1,0 +1,125 @@
+"""Keep track of the faults that each target still lacks, and of the best known run that reaches it.
+
+Only the runs that `take` hands out close a cell. A generated example can show a new target, but the faults
+that it happens to have count for nothing, so that what is tried does not depend on the seed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from itertools import groupby
+from typing import NamedTuple
+
+from sagaproof._machine.run_script import Place, ScriptRun, ScriptRuns, classes_by_point
+from sagaproof._machine.targets import Target, Visit, visits_of
+from sagaproof._model.history import History
+from sagaproof._model.plan import Injection, Plan
+from sagaproof._model.point import PointClass
+from sagaproof._model.script import Script, calls_of
+
+
+class _Cell(NamedTuple):
+    """A fault at a target. Every fault has a cell without a situation, and plain failures one for each."""
+
+    target: Target
+    fault: str
+    situation: Hashable = None
+
+
+class _Stage(NamedTuple):
+    """The order in which cells are tried. Those of tool calls come first, since they reveal the others."""
+
+    is_generated: bool
+    faults: int
+    is_outside_turns: bool
+
+
+class Opening(NamedTuple):
+    """A run that reaches a cell: `durations` has the fault at its point, for the fewest attempts first."""
+
+    script: Script
+    plan: Plan
+    visit: Visit
+    durations: tuple[Injection, ...]
+    stage: _Stage
+    rank: tuple[int, ...]
+    is_first_of_target: bool = True
+
+
+class OpenCells:
+    """The cells of one level. `possible` has the cells of the report that any known run could cover."""
+
+    def __init__(self, trials: ScriptRuns) -> None:
+        self.possible: set[tuple[PointClass, str]] = set()
+        self._trials = trials
+        self._open: dict[_Cell, Opening] = {}
+        self._closed: set[_Cell] = set()
+        self._rows: set[PointClass] = set()
+
+    def __bool__(self) -> bool:
+        return bool(self._open)
+
+    def has_new_row(self, history: History) -> bool:
+        """Return whether a run reaches a class of points that no run given to `add` has."""
+        return not self._rows.issuperset(classes_by_point(history).values())
+
+    def add(self, trial: ScriptRun, *, is_generated: bool = False, fails_last_call: bool = False) -> None:
+        """Open the cells that a run reaches after its last fault.
+
+        With `fails_last_call`, its last tool call gets the plain failures after these very steps.
+        """
+        history = trial.history
+        self._rows.update(classes_by_point(history).values())
+        if len(trial.plan) >= self._trials.settings.faults:
+            return
+        visits = visits_of(history)
+        for place in self._trials.places(history):
+            visit = visits[place.point]
+            if fails_last_call and visit.situation is None and visit.turn == len(trial.script.calls) - 1:
+                tools = tuple(call.tool for turn in trial.script.calls for call in calls_of(turn))
+                visit = visit._replace(situation=tools)
+            self._add_place(trial, place, visit, is_generated=is_generated)
+
+    def _add_place(self, trial: ScriptRun, place: Place, visit: Visit, *, is_generated: bool) -> None:
+        stage = _Stage(is_generated, len(trial.plan), visit.turn is None)
+        rank = (
+            is_generated,
+            len(trial.plan),
+            bool(trial.plan and trial.violated),  # the problem of one fault may hide that of another
+            not visit.has_earlier_step,
+            visit.turn is not None and not visit.has_later_step,
+            not trial.history.smooth,  # a fault in a call that fails anyway shows little
+            len(trial.history.calls),
+        )
+        plain = {one.fault for one in place.plain_failures} if visit.situation is not None else ()
+        for fault, injections in groupby(place.fitting, key=lambda injection: injection.fault):
+            self.possible.add((visit.target.where, fault))
+            cells = [_Cell(visit.target, fault)]
+            if fault in plain:
+                cells.append(_Cell(visit.target, fault, visit.situation))
+            cells = [cell for cell in cells if self._wants(cell, rank)]
+            if cells:
+                durations = tuple(sorted(injections, key=lambda injection: injection.cost))
+                opening = Opening(trial.script, trial.plan, visit, durations, stage, rank)
+                self._open.update(dict.fromkeys(cells, opening))
+
+    def _wants(self, cell: _Cell, rank: tuple[int, ...]) -> bool:
+        return cell not in self._closed and (cell not in self._open or rank < self._open[cell].rank)
+
+    def take(self) -> list[Opening]:
+        """Close the cells of the earliest stage, and return the run for each. There must be an open cell."""
+        stage = min(opening.stage for opening in self._open.values())
+        due = [cell for cell, opening in self._open.items() if opening.stage == stage]
+        taken = []
+        # The run for a target also closes its own situation, and the cell of parallel calls in its row.
+        for cell in sorted(due, key=lambda one: (one.situation is not None, not one.target.number)):
+            opening = self._open.get(cell)
+            if opening is None:
+                continue
+            taken.append(opening._replace(is_first_of_target=cell.situation is None))
+            for target in (cell.target, Target(cell.target.where)):
+                for situation in (cell.situation, opening.visit.situation):
+                    closed = _Cell(target, cell.fault, situation)
+                    self._closed.add(closed)
+                    self._open.pop(closed, None)
+        return taken

@@ -1,0 +1,181 @@
+"""Tell which points of different runs are the same place in the agent's code.
+
+A row of the coverage grid is an operation, which several tools may call, each with its own error handling. A
+`Target` is finer: it is one call of one tool, or the compensation of one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator
+from typing import Final, NamedTuple
+
+from sagaproof._machine.run_script import classes_by_point
+from sagaproof._model.event import AtPoint, Called, Died, GaveUp, Relayed, ToolRequested, ToolReturned
+from sagaproof._model.fault import Application
+from sagaproof._model.fault_table import FAULTS
+from sagaproof._model.history import History
+from sagaproof._model.point import Phase, Point, PointClass
+from sagaproof._model.script import Script, calls_of
+from sagaproof._model.tool_calls import possible_makers
+
+_ROUNDS_MAX: Final = 3
+"""Of the calls in a loop, the first ones and the last are targets."""
+
+
+class Target(NamedTuple):
+    """A place at which every fault is tried.
+
+    `tool` made the call, or the step that it compensates. `number` counts the calls from this line within
+    that tool call. If it is unknown which of several parallel tools made a call, only `where` is set.
+    """
+
+    where: PointClass
+    tool: str = ""
+    site: str = ""
+    number: int = 0
+    is_last: bool = False
+
+
+class Visit(NamedTuple):
+    """One point of a run.
+
+    Attributes:
+        target: The place in the code.
+        turn: The index of the script's turn during which the run came here, or None at its beginning or end.
+        has_earlier_step: Whether an earlier step is still to be compensated.
+        has_later_step: Whether another tool call follows or, for a compensation, whether another came before.
+        situation: What may lead the code to handle a failure here in another way, such as whether a rollback
+            began with a failure or with `give_up`. It is None for the first attempt of a step.
+    """
+
+    target: Target
+    turn: int | None
+    has_earlier_step: bool
+    has_later_step: bool
+    situation: Hashable
+
+
+class _Point(NamedTuple):
+    """`requests` are the positions of the tool calls to which the event at `position` may belong."""
+
+    event: AtPoint
+    position: int
+    requests: tuple[int, ...]
+
+
+def visits_of(history: History) -> dict[Point, Visit]:
+    """Return each point of a run."""
+    return _Visits(history).by_point()
+
+
+class _Visits:
+    def __init__(self, history: History) -> None:
+        self._history = history
+        self._points = list(_points_of(history))
+        self._classes = classes_by_point(history)
+        self._turns = _turns_by_call_id(history.script)
+        self._requests_of_call: dict[int, tuple[int, ...]] = {}
+        self._numbers: dict[Hashable, dict[tuple[int, int], int]] = {}
+        for point in self._points:
+            if isinstance(point.event, Called):
+                self._requests_of_call.setdefault(point.event.call, point.requests)
+            numbers = self._numbers.setdefault(self._loop_of(point), {})
+            numbers.setdefault(_logical_call(point.event), len(numbers) + 1)
+
+    def by_point(self) -> dict[Point, Visit]:
+        return {point.event.point: self._visit(point) for point in self._points}
+
+    def _visit(self, point: _Point) -> Visit:
+        history, event = self._history, point.event
+        turn = self._turns.get(self._request(point.requests[0]).call_id) if point.requests else None
+        if event.phase is Phase.UNDO:
+            undos = [call.started for call in history.compensations]
+            began = history.calls[event.call].started if isinstance(event, Called) else point.position
+            has_earlier = any(started > began for started in undos)
+            has_later = any(started < began for started in undos)
+        else:
+            began = point.requests[0] if point.requests else point.position
+            has_earlier = any(history.applied_at[effect.id] < began for effect in history.effects)
+            has_later = bool(history.asked_at) and history.asked_at[-1] > point.position
+        situation: Hashable = None
+        if event.point.attempt > 1:
+            situation = self._after_fault(event)
+        elif event.phase is Phase.UNDO:
+            situation = (self._after_fault(event), has_earlier)
+        return Visit(self._target(point), turn, has_earlier, has_later, situation)
+
+    def _target(self, point: _Point) -> Target:
+        where, owners = self._classes[point.event.point], self._owners(point)
+        if len(owners) > 1:
+            return Target(where)
+        numbers = self._numbers[self._loop_of(point)]
+        number = numbers[_logical_call(point.event)]
+        tool = self._request(owners[0]).tool if owners else ""
+        return Target(where, tool, _site(point.event), min(number, _ROUNDS_MAX), number == len(numbers))
+
+    def _owners(self, point: _Point) -> tuple[int, ...]:
+        """Return the tool calls that may have made a call, or the step that it compensates."""
+        step = _compensated_call(point.event)
+        return point.requests if step is None else self._requests_of_call.get(step, ())
+
+    def _loop_of(self, point: _Point) -> Hashable:
+        return (self._owners(point), point.event.point.operation, point.event.phase, _site(point.event))
+
+    def _after_fault(self, event: AtPoint) -> tuple[Phase | None, bool]:
+        """Return the phase of the run's last fault, and whether it leaves this call or its step in doubt."""
+        planned = {injection.point: injection for injection in self._history.plan}
+        for point in reversed(self._points):
+            failed = point.event
+            if failed.point in planned:
+                own_calls = (event.call, _compensated_call(event)) if isinstance(event, Called) else ()
+                is_own = isinstance(failed, Called) and failed.call in own_calls
+                is_applied = FAULTS[planned[failed.point].fault].applied is not Application.NO
+                return failed.phase, is_own and is_applied
+        return None, False
+
+    def _request(self, position: int) -> ToolRequested:
+        request = self._history.events[position]
+        assert isinstance(request, ToolRequested)
+        return request
+
+
+def _points_of(history: History) -> Iterator[_Point]:
+    pending: dict[int, ToolRequested] = {}
+    last_turn: list[int] = []
+    for position, event in enumerate(history.events):
+        if isinstance(event, ToolRequested):
+            last_turn = [*last_turn, position] if pending else [position]
+            pending[position] = event
+        elif isinstance(event, ToolReturned):
+            pending = {at: request for at, request in pending.items() if request.step != event.step}
+        elif isinstance(event, Died | GaveUp):
+            pending, last_turn = {}, []
+        elif isinstance(event, Relayed):  # it carries the results of tool calls that may have returned
+            yield _Point(event, position, tuple(last_turn))
+        elif isinstance(event, AtPoint):
+            makers = list(pending.values())
+            if isinstance(event, Called):
+                makers = list(possible_makers(makers, event.key, event.tool))
+            yield _Point(event, position, tuple(at for at, request in pending.items() if request in makers))
+
+
+def _turns_by_call_id(script: Script) -> dict[str, int]:
+    turns: dict[str, int] = {}
+    for index, turn in enumerate(script.calls):
+        for call in calls_of(turn):
+            fallbacks = call.if_failed if isinstance(call.if_failed, tuple) else ()
+            for one in (call, *fallbacks):
+                turns.setdefault(one.call_id, index)
+    return turns
+
+
+def _logical_call(event: AtPoint) -> tuple[int, int]:
+    return event.point.n, event.point.restart
+
+
+def _compensated_call(event: AtPoint) -> int | None:
+    return event.undoes.call if isinstance(event, Called) and event.undoes is not None else None
+
+
+def _site(event: AtPoint) -> str:
+    return getattr(event, "site", "")
