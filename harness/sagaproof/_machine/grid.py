@@ -5,7 +5,7 @@ A run with a fault may reveal further targets, such as a retry or a compensation
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from contextlib import closing
 from typing import Final, NamedTuple
 
@@ -62,6 +62,7 @@ class Grid:
         while not session.is_over:
             self._isolate_faults()
             if not session.cells:
+                self._is_generated = False
                 return
             openings = session.cells.take()
             stage = openings[0].stage
@@ -78,15 +79,27 @@ class Grid:
 
     def probe_rollback(self, usual: History) -> None:
         """End a script in each way that may start a rollback: its last tool fails, or the model after it."""
-        visits = visits_of(usual)
-        places = self._session.trials.places(usual) if self._settings.faults else []
-        in_last_turn = [one for one in places if visits[one.point].turn == len(usual.script.calls) - 1]
+        visits, last = visits_of(usual), len(usual.script.calls) - 1
         for phase in (Phase.FORWARD, Phase.MODEL):
-            place = next((one for one in in_last_turn if visits[one.point].target.where.phase is phase), None)
-            if place is not None:
-                injection = next(iter(place.plain_failures), place.fitting[0])
-                self._add_variant(usual.script, _Sequel(EMPTY, injection))
-        self._run([])
+            points = {at for at, one in visits.items() if (one.turn, one.target.where.phase) == (last, phase)}
+            self._fail_first(usual, points, usual.script)
+
+    def go_on_after_pivot(self, usual: History) -> None:
+        """Reject the pivot of a script and go on. An agent may allow a later step only then."""
+        for point, visit in visits_of(usual).items():
+            if visit.target.where.position == "pivot" and visit.turn is not None:
+                script = self._reactions.going_on(usual.script, visit.turn)
+                if script is not None:
+                    self._fail_first(usual, {point}, script)
+                return
+
+    def _fail_first(self, usual: History, points: Container[Point], script: Script) -> None:
+        """Run a script with the plainest failure at the first of these points of `usual`."""
+        places = self._session.trials.places(usual) if self._settings.faults else []
+        place = next((one for one in places if one.point in points), None)
+        if place is not None:
+            self._add_variant(script, _Sequel(EMPTY, next(iter(place.plain_failures), place.fitting[0])))
+            self._run([])
 
     def promote(self, scripts_max: int, runs_max: int = PROMOTED_RUNS_MAX) -> None:
         """Run the shortest of the generated scripts that reached a new cell under every single fault."""
@@ -110,7 +123,7 @@ class Grid:
         retrying = None
         if turn is not None:
             variants.append(reactions.giving_up(script, turn))
-        if turn is not None and opening.is_first_of_target:
+        if turn is not None and opening.has_reactions:
             variants.append(reactions.going_on(script, turn))
             if not opening.plan and opening.visit.target.where.phase is Phase.FORWARD:
                 retrying = reactions.retrying(script, turn, self._session.vocabulary.routes.turns_max)

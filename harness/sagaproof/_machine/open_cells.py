@@ -35,7 +35,10 @@ class _Stage(NamedTuple):
 
 
 class Opening(NamedTuple):
-    """A run that reaches a cell: `durations` has the fault at its point, for the fewest attempts first."""
+    """A run that reaches a cell. `durations` has the fault at its point, for the fewest attempts first.
+
+    If it `has_reactions`, the model also goes on after the fault. Otherwise it only gives up.
+    """
 
     script: Script
     plan: Plan
@@ -43,7 +46,7 @@ class Opening(NamedTuple):
     durations: tuple[Injection, ...]
     stage: _Stage
     rank: tuple[int, ...]
-    is_first_of_target: bool = True
+    has_reactions: bool
 
 
 class OpenCells:
@@ -91,16 +94,17 @@ class OpenCells:
             not trial.history.smooth,  # a fault in a call that fails anyway shows little
             len(trial.history.calls),
         )
-        plain = {one.fault for one in place.plain_failures} if visit.situation is not None else ()
+        plain = {one.fault for one in place.plain_failures}
         for fault, injections in groupby(place.fitting, key=lambda injection: injection.fault):
             self.possible.add((visit.target.where, fault))
             cells = [_Cell(visit.target, fault)]
-            if fault in plain:
+            if fault in plain and visit.situation is not None:
                 cells.append(_Cell(visit.target, fault, visit.situation))
             cells = [cell for cell in cells if self._wants(cell, rank)]
             if cells:
                 durations = tuple(sorted(injections, key=lambda injection: injection.cost))
-                opening = Opening(trial.script, trial.plan, visit, durations, stage, rank)
+                has_reactions = not trial.plan or fault in plain
+                opening = Opening(trial.script, trial.plan, visit, durations, stage, rank, has_reactions)
                 self._open.update(dict.fromkeys(cells, opening))
 
     def _wants(self, cell: _Cell, rank: tuple[int, ...]) -> bool:
@@ -116,7 +120,7 @@ class OpenCells:
             opening = self._open.get(cell)
             if opening is None:
                 continue
-            taken.append(opening._replace(is_first_of_target=cell.situation is None))
+            taken.append(opening if cell.situation is None else opening._replace(has_reactions=False))
             for target in (cell.target, Target(cell.target.where)):
                 for situation in (cell.situation, opening.visit.situation):
                     closed = _Cell(target, cell.fault, situation)

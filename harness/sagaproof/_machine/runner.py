@@ -204,7 +204,8 @@ class _Search:
                 self._count(sequences.unwound, fails_last_call=True)
                 self._count(sequences.stacks, fails_last_call=True)
             self._count(sequences.others_between_steps)
-            self._count(sequences.after_pivots)
+            for history in self._count(sequences.after_pivots):
+                grid.go_on_after_pivot(history)
         grid.fill()
         if session.has_rollback and not had_rollback:
             self._fill(grid)

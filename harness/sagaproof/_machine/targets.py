@@ -21,6 +21,8 @@ from sagaproof._model.tool_calls import possible_makers
 _ROUNDS_MAX: Final = 3
 """Of the calls in a loop, the first ones and the last are targets."""
 
+_LAST: Final = -1
+
 
 class Target(NamedTuple):
     """A place at which every fault is tried.
@@ -33,7 +35,6 @@ class Target(NamedTuple):
     tool: str = ""
     site: str = ""
     number: int = 0
-    is_last: bool = False
 
 
 class Visit(NamedTuple):
@@ -108,10 +109,23 @@ class _Visits:
         where, owners = self._classes[point.event.point], self._owners(point)
         if len(owners) > 1:
             return Target(where)
-        numbers = self._numbers[self._loop_of(point)]
-        number = numbers[_logical_call(point.event)]
         tool = self._request(owners[0]).tool if owners else ""
-        return Target(where, tool, _site(point.event), min(number, _ROUNDS_MAX), number == len(numbers))
+        return Target(where, tool, _site(point.event), self._number(point))
+
+    def _number(self, point: _Point) -> int:
+        """Tell apart the calls that share a line, as all do that go through one helper function.
+
+        After a fault, a second such call is mostly the code's reaction to the first. So is a look-up that
+        a rollback repeats for each step. These count as the first.
+        """
+        event, numbers = point.event, self._numbers[self._loop_of(point)]
+        is_reaction = bool(self._history.plan) and event.phase is not Phase.UNDO
+        if is_reaction or (isinstance(event, Called) and not self._owners(point)):
+            return 1
+        number = numbers[_logical_call(event)]
+        if self._history.plan:
+            return min(number, 2)
+        return _LAST if _ROUNDS_MAX < number == len(numbers) else min(number, _ROUNDS_MAX)
 
     def _owners(self, point: _Point) -> tuple[int, ...]:
         """Return the tool calls that may have made a call, or the step that it compensates."""
