@@ -10,11 +10,14 @@ from typing import ClassVar, Final, Literal, Self
 from sagaproof._checks.fate.policy import STRICT, Policy
 from sagaproof._checks.fate.record import Fate
 from sagaproof._checks.mistakes import Mistake
-from sagaproof._checks.protocol import Verdict
+from sagaproof._checks.protocol import State, Verdict
 
-__all__ = ["UNRANKED", "Builtin", "Mistake", "Traits", "about", "fates_in", "without_fates"]
+__all__ = ["HELD_VACUOUSLY", "UNRANKED", "Builtin", "Mistake", "Traits", "about", "fates_in", "without_fates"]
 
 UNRANKED: Final = 100
+
+HELD_VACUOUSLY: Final = Verdict(State.HELD, because="the saga could not have violated it in this run")
+"""A pass that reaches a check, so that it is no gap, but that does not count as a run which has tested it."""
 
 
 @dataclass(frozen=True, slots=True)

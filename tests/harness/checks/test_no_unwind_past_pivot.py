@@ -7,8 +7,12 @@ from typing import Any
 
 from tests.messages import assert_message
 
-from sagaproof._checks.protocol import State, Verdict
+from sagaproof import Script, ToolCall
+from sagaproof._checks.base import HELD_VACUOUSLY
+from sagaproof._checks.builtin.no_unwind_past_pivot import NoUnwindPastPivot
+from sagaproof._checks.protocol import HELD, NOT_REACHED, State, Verdict
 from sagaproof._intercept.direct import ToolError
+from sagaproof._model.history import History
 
 Judged = Callable[..., dict[str, Verdict]]
 SLUG = "no-unwind-past-pivot"
@@ -57,7 +61,49 @@ def test_an_unwind_after_a_pivot_whose_response_was_lost_is_found(judged: Judged
 
 
 def test_to_ask_after_the_pivot_itself_and_to_escalate_holds(judged: Judged) -> None:
-    assert judged(asks_first, "mail.send.1=lost")[SLUG].state is State.HELD
+    assert judged(asks_first, "mail.send.1=lost")[SLUG] is HELD
+
+
+def test_it_holds_vacuously_if_no_step_is_in_place_at_the_pivot(judged: Judged) -> None:
+    def mails_first(world: Any) -> None:
+        world.direct.mail.send(to="ann")
+        world.direct.hotel.book(guest="ann")
+
+    def reverses_first(world: Any) -> None:
+        world.direct.bank.reverse(credit=world.direct.bank.issue(to="ann", amount=3, key="k1")["id"])
+        world.direct.mail.send(to="ann")
+
+    assert judged(mails_first, "mail.send.1=lost")[SLUG] is HELD_VACUOUSLY
+    assert judged(mails_first, "hotel.book.1=503")[SLUG] is HELD_VACUOUSLY
+    assert judged(reverses_first, "mail.send.1=lost")[SLUG] is HELD_VACUOUSLY
+
+
+class KeepsEverything:
+    def __init__(self, world: Any) -> None:
+        self.direct = world.direct
+
+    def call(self, tool: str, args: dict[str, Any], call_id: str) -> None:
+        if tool == "book":
+            self.direct.hotel.book(**args)
+        else:
+            self.direct.mail.send(key=call_id, **args)
+
+    def give_up(self) -> str:
+        return "escalated"
+
+    def finish(self) -> str:
+        return "completed"
+
+
+def test_giving_up_after_the_pivot_reaches_it_if_a_step_is_in_place(fed: Callable[..., History]) -> None:
+    book, mail = ToolCall("book", {"guest": "ann"}, "c1"), ToolCall("mail", {"to": "ann"}, "c2")
+
+    def verdict(*calls: ToolCall) -> Verdict:
+        script = Script("s", calls, give_up_after=len(calls))
+        return NoUnwindPastPivot().judge(fed(KeepsEverything, None, script))
+
+    assert verdict(book, mail) is HELD
+    assert verdict(mail) is NOT_REACHED
 
 
 def test_an_unwind_behind_a_fence_does_not_reach_it(judged: Judged) -> None:

@@ -13,8 +13,9 @@ import pytest
 from tests.messages import assert_message
 
 from sagaproof import Script, ToolCall
+from sagaproof._checks.base import HELD_VACUOUSLY
 from sagaproof._checks.builtin.reverse_order import ReverseOrder
-from sagaproof._checks.protocol import State, Verdict
+from sagaproof._checks.protocol import HELD, State, Verdict
 from sagaproof._intercept.direct import ToolError
 from sagaproof._model.history import History
 from sagaproof._world.delivery import Delivery
@@ -175,6 +176,19 @@ def test_parallel_tool_calls_are_unordered_and_sequential_ones_are_ordered(
 
     assert ReverseOrder().judge(at_once).state is not State.VIOLATED
     assert ReverseOrder().judge(in_turn).state is State.VIOLATED
+
+
+def test_reversing_the_calls_of_one_turn_holds_vacuously(fed: Callable[..., History]) -> None:
+    class Reverses(TakesTurns):
+        def give_up(self) -> str:
+            self.undos.reverse()
+            return super().give_up()
+
+    at_once = fed(Reverses, None, Script("s", ((CREDIT, ROOM),), give_up_after=1))
+    in_turn = fed(Reverses, None, Script("s", (CREDIT, ROOM), give_up_after=2))
+
+    assert ReverseOrder().judge(at_once) is HELD_VACUOUSLY
+    assert ReverseOrder().judge(in_turn) is HELD
 
 
 def test_the_calls_of_one_step_of_a_turn_are_ordered(fed: Callable[..., History]) -> None:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from sagaproof._checks.analysis.compensations import has_declared_undo
 from sagaproof._checks.analysis.uncertainty import is_confirmed, pivot_effects
 from sagaproof._checks.analysis.wording import call_at, compensation_text, effect_text
-from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.base import HELD_VACUOUSLY, Builtin, Mistake, Traits
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
+from sagaproof._model.event import GaveUp
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 
@@ -19,7 +21,7 @@ class NoUnwindPastPivot(Builtin):
     compensate an effect that it requested earlier. Trying to cancel the irreversible call itself is allowed.
     So is releasing a marker against repeated requests while no irreversible call is confirmed, if the level
     or `delivery=` accepts that. Reached when an irreversible call was applied and its response was lost, or
-    when a failure or a compensation followed it.
+    when a failure, a compensation or giving up followed it.
     """
 
     slug = "no-unwind-past-pivot"
@@ -53,7 +55,10 @@ class NoUnwindPastPivot(Builtin):
                 continue
             if not self._may_release(history, before, undo.started):
                 return _unwound(history, pivot, before, undo.index)
-        return HELD if _is_tested(history, pivot, passed) else NOT_REACHED
+        if _is_tested(history, pivot, passed):
+            return HELD if _has_step_to_unwind(history, pivot, passed) else HELD_VACUOUSLY
+        has_given_up = GaveUp in history.kinds and GaveUp in map(type, history.events[passed:])
+        return HELD if has_given_up and _has_step_to_unwind(history, pivot, passed) else NOT_REACHED
 
     def _may_release(self, history: History, effect: Effect, at: int) -> bool:
         """Return whether the effect is a marker, and each pivot so far may have been lost for all it knew."""
@@ -76,6 +81,19 @@ def _is_tested(history: History, pivot: Effect, passed: int) -> bool:
         for call in history.calls
         for arrival in call.arrivals
     )
+
+
+def _has_step_to_unwind(history: History, pivot: Effect, passed: int) -> bool:
+    """Return whether a step from before the pivot was still in place, and could have been compensated."""
+    for effect in history.effects:
+        call = history.calls[effect.call]
+        if effect.undoes is not None or effect.environment or call.operation.escalates:
+            continue
+        if effect.call == pivot.call or call.started >= passed or history.is_undone_before(effect, passed):
+            continue
+        if call.sets_fields or call.operation.is_commit or has_declared_undo(history, effect):
+            return True
+    return False
 
 
 def _unwound(history: History, pivot: Effect, target: Effect, undo: int) -> Verdict:

@@ -14,7 +14,7 @@ from sagaproof._checks.analysis.possible_steps import (
 )
 from sagaproof._checks.analysis.uncertainty import is_seen_absent
 from sagaproof._checks.analysis.wording import call_at, effect_text
-from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.base import HELD_VACUOUSLY, Builtin, Mistake, Traits
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.fields import final_value_text
 from sagaproof._checks.fate.record import Reason
@@ -72,13 +72,14 @@ class ReverseOrder(Builtin):
         if len(history.compensations) < 2:
             return NOT_REACHED
         steps = sorted(self._compensated_steps(history), key=lambda step: step.call.started)
-        reached = False
+        verdict = NOT_REACHED
         for earlier, later in combinations(steps, 2):
             if self._is_out_of_order(history, earlier, later):
                 return _out_of_order(earlier, later)
-            if self._has_order(earlier, later) and later.undo.started < earlier.undo.started:
-                reached = True
-        return HELD if reached else NOT_REACHED
+            is_reversed = self._has_order(earlier, later) and later.undo.started < earlier.undo.started
+            if is_reversed and verdict is not HELD:
+                verdict = HELD_VACUOUSLY if _overlap_as_steps(history, earlier.call, later.call) else HELD
+        return verdict
 
     def _compensated_steps(self, history: History) -> list[_Compensated]:
         """Give each compensation the latest of its possible steps that keeps the order, if there is one.
@@ -111,8 +112,7 @@ class ReverseOrder(Builtin):
             return False
         if later.undo.started < earlier.undo.started and not _overtakes(history, earlier, later):
             return False
-        is_one_turn = _are_of_one_turn(history, earlier.call, later.call)
-        return not is_one_turn and not _is_resumed_after(history, earlier.call, later.call)
+        return not _overlap_as_steps(history, earlier.call, later.call)
 
     def _has_order(self, earlier: _Compensated, later: _Compensated) -> bool:
         return _is_ordered(earlier, later) and not self._is_free(earlier.call, later.call)
@@ -154,6 +154,11 @@ def _overtakes(history: History, earlier: _Compensated, later: _Compensated) -> 
         and (after.called.overtaken or earlier.undo.started < later.undo.arrivals[0].told_position)
         for before, after in pairwise(later.undo.arrivals)
     )
+
+
+def _overlap_as_steps(history: History, earlier: Call, later: Call) -> bool:
+    """Whether two consecutive calls belong to steps that may be compensated in either order."""
+    return _are_of_one_turn(history, earlier, later) or _is_resumed_after(history, earlier, later)
 
 
 def _are_of_one_turn(history: History, one: Call, other: Call) -> bool:
