@@ -193,6 +193,7 @@ def test_a_passing_machine_has_warnings_and_claims_no_complete_search(example):
     assert sum(row.run for row in scenario.tally) == scenario.runs > 0
     assert "unknown-outcome" in {one.kind for one in scenario.warnings}
     ran.says("  warning: ", "passed at level basic").does_not_say("explored test")
+    ran.shows(rf"\n  checked {scenario.cells.covered} of {scenario.cells.coverable} cells; reverse order in ")
 
 
 @pytest.mark.parametrize(
@@ -249,6 +250,7 @@ def test_a_machine_searches_past_the_problems_that_a_baseline_accepts(example):
     baseline.write_text("".join(entry.format(one, "2999-01-01") for one in {*found, "late-effect"}))
     ran = project.run("--saga-baseline=known.toml", "--saga-report=out").came_to(0, passed=1)
     ran.shows(r"Agent  \d+ examples in \d+ runs: \d known problem").does_not_say("no longer found")
+    ran.says("\n  checked ")
     assert {(one.known, one.example.origin) for one in scenario_of(ran).problems} == {("OPS-7", "generated")}
 
     baseline.write_text("".join(entry.format(one, "2001-01-01") for one in found))
@@ -272,10 +274,12 @@ def test_reports_of_machines_can_be_merged_and_compared(example, capsys):
     assert merged.problems == scenario_of(failing, "failing").problems
 
 
-def test_the_cells_of_a_machine_do_not_count_for_gates(example):
-    project = desk(example, BASIC, logs=True, **{"pyproject.toml": "[tool.sagaproof]\nfail_under = 100\n"})
-    project.run().came_to(0, passed=1)
-    project.run("--saga-fail-under=1").came_to(1, passed=1).prints_line("gate not passed:")
+def test_a_suite_of_machines_is_gated(example):
+    project = desk(example, BASIC, logs=True, **{"pyproject.toml": '[tool.sagaproof]\nrequire = ["crash"]\n'})
+    project.run().came_to(1, passed=1).says("gate not passed: require crash")
+
+    gated = desk(example, BASIC, logs=True, **{"pyproject.toml": ""}).run("--saga-fail-under=1", "-v")
+    gated.came_to(0, passed=1).shows(r"\nfail-under: [1-9]\d* of \d+ cells are covered")
 
 
 def test_a_machine_that_tests_nothing_is_not_reported_as_clean(example):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, TypedDict
+from typing import Any, Final, TypedDict
 
 import pytest
 
@@ -18,10 +18,13 @@ from sagaproof._plugin.reports import MESSAGES_MAX, CampaignSummary
 from sagaproof._report.check_docs import explain_command
 from sagaproof._report.files import write_atomically
 from sagaproof._report.formatting import plural
+from sagaproof._report.text.checked import checked_line
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof.errors import SagaproofError
 from sagaproof.saga.redaction import redact_text
+
+_TOOLS_MAX: Final = 5
 
 
 class MachineSummary(TypedDict):
@@ -38,19 +41,22 @@ class MachineSummary(TypedDict):
 
 
 def machine_lines(machines: Sequence[MachineSummary], *, verbose: bool) -> list[str]:
-    """Return a line for each machine, with its gaps and warnings, and with `verbose` its tables."""
+    """Return a line for each machine, with its messages and what it checked, and with `verbose` its tables.
+
+    Without `verbose`, the messages of a failed machine are only counted.
+    """
     blocks = (tuple(_lines(one["result"], one["campaign"], verbose=verbose)) for one in machines)
     return [line for block in dict.fromkeys(blocks) for line in block]
 
 
 def _lines(result: Mapping[str, Any], campaign: CampaignSummary, *, verbose: bool) -> Iterator[str]:
-    count, status, gaps = campaign["problems"], campaign["status"], campaign["gaps"]
+    count, status = campaign["problems"], campaign["status"]
     found = plural(count, "known problem" if status == "known" else "problem") if count else "no problems"
     if count:
         found += f" at level {result['level']}"
     found = {"error": "harness error", "incomplete": "incomplete"}.get(status, found)
     effort = f"{plural(result['examples'], 'example')} in {plural(result['runs'], 'run')}"
-    yield f"{result['name']}  {effort}: {found}" + (f"; gaps: {', '.join(gaps)}" if gaps else "")
+    yield "; ".join([f"{result['name']}  {effort}: {found}", *_shortfalls(campaign, verbose=verbose)])
     yield from (f"  {line}" for line in campaign["tools"])
     limit = 0 if campaign["failed"] else MESSAGES_MAX  # the problems come first
     for kind, lines in campaign["messages"].items():
@@ -58,6 +64,8 @@ def _lines(result: Mapping[str, Any], campaign: CampaignSummary, *, verbose: boo
         yield from (f"  {line}" for line in shown)
         if hidden := len(lines) - len(shown):
             yield f"  {plural(hidden, f'more {kind}' if shown else kind)} with -v"
+    if checked := checked_line([campaign["checked"]]):
+        yield f"  {checked}"
     if campaign["level"]:
         yield f"  {campaign['level']}"
     promoted = result["promoted"]
@@ -79,6 +87,26 @@ def _lines(result: Mapping[str, Any], campaign: CampaignSummary, *, verbose: boo
         yield from _table("step", ("injected", "held", "violated"), result["steps"])
         reached = [f"{slug} {n}" for slug, n in result["sometimes"].items() if n]
         yield f"  reached: {', '.join(reached) or 'none'}"
+
+
+def _shortfalls(campaign: CampaignSummary, *, verbose: bool) -> Iterator[str]:
+    """Yield what a machine has not tested. A tool that has a gap of its own is named only there."""
+    covered, coverable = campaign["covered"], campaign["coverable"]
+    if covered < coverable:
+        yield f"covered {covered} of {coverable} cells ({100 * covered // coverable}%)"
+    tools_by_gap = {f"the tool {name}": name for name in campaign["idle_tools"]}
+    if without_gap := [name for gap, name in tools_by_gap.items() if gap not in campaign["gaps"]]:
+        yield f"never had an effect: {', '.join(_first_tools(without_gap, verbose=verbose))}"
+    of_tools = [gap for gap in campaign["gaps"] if gap in tools_by_gap]
+    others = [gap for gap in campaign["gaps"] if gap not in tools_by_gap]
+    if campaign["gaps"]:
+        yield f"gaps: {', '.join([*others, *_first_tools(of_tools, verbose=verbose)])}"
+
+
+def _first_tools(names: list[str], *, verbose: bool) -> list[str]:
+    if verbose or len(names) <= _TOOLS_MAX:
+        return names
+    return [*names[:_TOOLS_MAX], f"{plural(len(names) - _TOOLS_MAX, 'more tool')} with -v"]
 
 
 def _table(title: str, columns: Sequence[str], rows: Mapping[str, Mapping[str, object]]) -> list[str]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import shutil
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypedDict
 
@@ -16,6 +15,7 @@ from sagaproof._report.gates import Gates
 from sagaproof._report.json_file import from_json
 from sagaproof._report.problems import problems_of
 from sagaproof._report.schema import CodePart, GatePart, Report, ScenarioPart
+from sagaproof._report.text.checked import Checked, checked_by, checked_line, total_line
 from sagaproof._report.text.lines import accepted_lines, level_line, sometimes_lines
 from sagaproof._report.text.messages import effect_warnings, gap_names, notice_messages
 from sagaproof._report.text.trace import replay_lines
@@ -84,11 +84,7 @@ class SessionReport:
         if not report.scenarios and not report.problems:
             yield from self._lines_without_report()
             return
-        publisher = self.publisher
-        if report.scenarios and all(one.examples is not None for one in report.scenarios):
-            yield from self._unmet_gates()  # the cells of machines do not count
-            publisher = replace(publisher, gates=Gates())
-        report = publisher.evaluate(report)
+        report = self.publisher.evaluate(report)
         self.gates = report.gates
         if self._folder is not None:
             yield from (Line(f"report: {_relative_path(path)}") for path in self._folder.write(report))
@@ -97,17 +93,15 @@ class SessionReport:
         for gate in report.gates:
             if not gate.passed:
                 yield Line(f"gate not passed: {gate.text}", fails=True)
-            elif gate.gate == "baseline" or verbose:
+            elif gate.gate == "baseline" or gate.omits_machines or verbose:
                 yield Line(gate.text)
 
     def _lines_without_report(self) -> Iterator[Line]:
-        yield from self._unmet_gates()
-        if self.publisher.gates == Gates() and (self._folder is not None or self.publisher.files):
-            yield Line("no explored test finished, so there is no report")
-
-    def _unmet_gates(self) -> Iterator[Line]:
         if self.publisher.gates != Gates():
-            yield Line("gate not passed: no explored test finished", fails=self.publisher.gates_are_explicit)
+            text = "gate not passed: no explored test or machine finished"
+            yield Line(text, fails=self.publisher.gates_are_explicit)
+        elif self._folder is not None or self.publisher.files:
+            yield Line("no explored test finished, so there is no report")
 
 
 def _relative_path(path: Path) -> str:
@@ -120,7 +114,8 @@ def _relative_path(path: Path) -> str:
 class CampaignSummary(TypedDict):
     """The result of a campaign as attached to a test report. It is plain JSON for pytest-xdist.
 
-    `messages` has the lines that the terminal summary may show, by their kind.
+    `messages` has the lines that the terminal summary may show, by their kind. `checked` is set for a pass.
+    `idle_tools` are the write tools of a machine that never had an effect.
     """
 
     status: str
@@ -130,6 +125,10 @@ class CampaignSummary(TypedDict):
     problems: int
     messages: dict[str, list[str]]
     level: str
+    checked: Checked | None
+    covered: int
+    coverable: int
+    idle_tools: list[str]
     gaps: list[str]
     calls: list[str]
     sometimes: list[str]
@@ -153,7 +152,8 @@ def summarize_campaign(
     if not part.exit_code:
         messages["accepted problem"] = accepted_lines(part)
     notices = notice_messages(part, verbose=verbose) if verbose or not part.exit_code else []
-    for message in (*notices, *effect_warnings(part)):
+    is_only_counted = part.examples is not None and bool(part.exit_code)  # see `machine_lines`
+    for message in (*notices, *effect_warnings(part, verbose=verbose or is_only_counted)):
         messages[message.kind].append(str(message))
     return {
         "status": "known" if part.status == "findings" and not part.exit_code else part.status,
@@ -163,6 +163,10 @@ def summarize_campaign(
         "problems": len(problems),
         "messages": messages,
         "level": level_line(part),
+        "checked": checked_by(part),
+        "covered": part.cells.covered,
+        "coverable": part.cells.coverable,
+        "idle_tools": [tool.name for tool in part.tools if not tool.is_exercised],
         "gaps": gap_names(part),
         "calls": [] if part.replayed is None or part.findings else replay_lines(part.replayed),
         "sometimes": sometimes_lines(part),
@@ -176,8 +180,8 @@ def summary_lines(summaries: Mapping[str, CampaignSummary], *, verbose: bool) ->
     """Return the gaps and warnings below the name of their test, then the totals.
 
     A test that passes with gaps or had no plan also gets its headline. The headline and notices of a failed
-    test are in its failure message, and only `verbose` repeats them. It includes every test, every note and
-    the sometimes properties.
+    test are in its failure message, and only `verbose` repeats them. It includes every test with what it
+    has checked, every note and the sometimes properties.
     """
     unseen = {name: one for name, one in summaries.items() if verbose or not one["failed"]}
     headlines = {
@@ -185,7 +189,7 @@ def summary_lines(summaries: Mapping[str, CampaignSummary], *, verbose: bool) ->
         for name, one in unseen.items()
         if verbose or one["status"] in _ALWAYS_LISTED or one["gaps"] or one["calls"]
     }
-    details = {name: [*summaries[name]["sometimes"]] if verbose else [] for name in headlines}
+    details = {name: _verbose_lines(summaries[name]) if verbose else [] for name in headlines}
     hidden = []
     for kind in _KINDS:
         messages = group_by_message(
@@ -205,9 +209,14 @@ def summary_lines(summaries: Mapping[str, CampaignSummary], *, verbose: bool) ->
         *lines,
         *hidden,
         *_coverage_lines(summaries.values()),
+        *filter(None, [total_line((one["checked"] for one in summaries.values()), "test")]),
         *_level_lines(summaries),
         _total_line(list(summaries.values())),
     ]
+
+
+def _verbose_lines(summary: CampaignSummary) -> list[str]:
+    return [*filter(None, [checked_line([summary["checked"]])]), *summary["sometimes"]]
 
 
 def _level_lines(summaries: Mapping[str, CampaignSummary]) -> list[str]:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
+from functools import partial
 from typing import Final, NamedTuple
 
 from sagaproof._model.fault_table import FAULTS
@@ -49,6 +50,7 @@ class _Cell(NamedTuple):
     phase: str
     where: str
     reason: str
+    is_of_machine: bool
 
     @property
     def is_covered(self) -> bool:
@@ -63,24 +65,40 @@ class _Cell(NamedTuple):
 
 
 def apply_gates(report: Report, gates: Gates) -> Report:
-    """Add the result of each gate to the report, counting the cells of all scenarios together.
-
-    The cells of an `AgentMachine` do not count, because they differ from run to run.
-    """
+    """Add the result of each gate to the report, counting the cells of all scenarios together."""
     cells = list(_cells(report))
     parts = [*report.gates]
     if gates.fail_under is not None:
-        parts.append(_fail_under(cells, gates.fail_under))
-    parts.extend(_required(name, cells, report) for name in gates.require)
+        parts.append(_evaluate(partial(_fail_under, least=gates.fail_under), cells))
+    for name in gates.require:
+        of_it = [cell for cell in cells if cell.belongs_to(_spaced(name))]
+        parts.append(_evaluate(partial(_required, name, report=report), of_it))
     return report.model_copy(update={"gates": tuple(parts)})
+
+
+def _evaluate(gate: Callable[[Sequence[_Cell]], GatePart], cells: Sequence[_Cell]) -> GatePart:
+    """Apply a gate to all cells, and if that fails, to those of the explored tests.
+
+    Up to 0.3.0 machines did not count, and a suite that met its gate then must still do so.
+    """
+    of_all = gate(cells)
+    if of_all.passed:
+        return of_all
+    of_explored = gate([cell for cell in cells if not cell.is_of_machine])
+    if not of_explored.passed:
+        return of_all
+    of_machines = [cell for cell in cells if cell.is_of_machine and cell.is_coverable]
+    text = f"{of_explored.text}; met by the explored tests only. In machines, {_share_text(of_machines)}"
+    return of_explored.model_copy(update={"text": text, "omits_machines": True})
 
 
 def _cells(report: Report) -> Iterator[_Cell]:
     for scenario in report.scenarios:
-        for row in scenario.grid.rows if scenario.examples is None else ():
+        is_machine = scenario.examples is not None
+        for row in scenario.grid.rows:
             for fault, cell in zip(scenario.grid.faults, row.cells, strict=True):
                 where = f"{fault} at {row.operation} ({row.phase}, {row.attempt}) in {scenario.name}"
-                yield _Cell(CellState(cell.state), fault, row.phase, where, cell.reason)
+                yield _Cell(CellState(cell.state), fault, row.phase, where, cell.reason, is_machine)
 
 
 def _fail_under(cells: Iterable[_Cell], least: float) -> GatePart:
@@ -88,16 +106,19 @@ def _fail_under(cells: Iterable[_Cell], least: float) -> GatePart:
     covered = sum(cell.is_covered for cell in coverable)
     # Not rounded: 94.96 per cent is not 95.
     passed = bool(coverable) and 100 * covered >= least * len(coverable)
-    share = f"{int(100 * covered / len(coverable) * 10) / 10:.1f} %" if coverable else "none"
-    text = f"fail-under: {covered} of {len(coverable)} cells are covered ({share})"
-    text += f", at least {least:g} % required"
+    text = f"fail-under: {_share_text(coverable)}, at least {least:g} % required"
     return GatePart(
         gate="fail-under", passed=passed, text=text + _skipped_text(coverable if not passed else ())
     )
 
 
-def _required(name: str, cells: Iterable[_Cell], report: Report) -> GatePart:
-    of_it = [cell for cell in cells if cell.belongs_to(_spaced(name))]
+def _share_text(coverable: Sequence[_Cell]) -> str:
+    covered = sum(cell.is_covered for cell in coverable)
+    share = f"{int(100 * covered / len(coverable) * 10) / 10:.1f} %" if coverable else "none"
+    return f"{covered} of {len(coverable)} cells are covered ({share})"
+
+
+def _required(name: str, of_it: Sequence[_Cell], report: Report) -> GatePart:
     coverable = [cell for cell in of_it if cell.is_coverable]
     covered = sum(cell.is_covered for cell in coverable)
     passed = bool(covered) and covered == len(coverable)
@@ -107,7 +128,7 @@ def _required(name: str, cells: Iterable[_Cell], report: Report) -> GatePart:
     return GatePart(gate="require", passed=passed, text=text)
 
 
-def _why_uncoverable(name: str, of_it: list[_Cell], report: Report) -> str:
+def _why_uncoverable(name: str, of_it: Sequence[_Cell], report: Report) -> str:
     reasons = [f"{cell.state.value}: {cell.reason}" for cell in of_it if cell.reason]
     reasons += [
         f"excluded: {left.reason}"

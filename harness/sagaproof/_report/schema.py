@@ -98,7 +98,8 @@ class TallyPart(Part):
 class CheckPart(Part):
     """The number of runs in which a check passed, was violated or was not reached.
 
-    A cross-run check is evaluated and counted once. `over_runs` is that verdict.
+    A cross-run check is evaluated and counted once. `over_runs` is that verdict. In `vacuous` of the `held`
+    runs, the check had nothing to decide. It is None if those were not counted.
     """
 
     check: str
@@ -107,6 +108,7 @@ class CheckPart(Part):
     violated: int
     not_reached: int
     over_runs: Literal["held", "violated", "not reached"] | None = None
+    vacuous: int | None = None
 
 
 class SometimesPart(Part):
@@ -442,7 +444,8 @@ class OccurrencePart(Part):
 class WarningPart(Part):
     """An accepted failure of `operation` that leaves an effect behind, with its smallest plan.
 
-    Warnings do not fail a test. `replay` is empty if the script was generated.
+    Warnings do not fail a test. `replay` is empty if the script was generated. It `is_escalated` if, in every
+    run that shows it, an escalation names what is left.
     """
 
     kind: Literal[
@@ -460,6 +463,7 @@ class WarningPart(Part):
     plan: str
     script: str
     replay: str
+    is_escalated: bool = False
 
 
 class SecondAttemptPart(Part):
@@ -605,10 +609,10 @@ class ScenarioPart(Part):
     `problems` groups the `findings` by their cause, most harmful first. `fault_free` is a digest of the
     fault-free run, which changes with the saga or its setup. `revision` comes from the environment.
     `unchecked` names gaps that do not fail a test, such as database writes or a flaky finding, with details
-    in `notes`. `examples` is set for an `AgentMachine`, which runs that many generated examples and searches
-    no set of plans completely. `notes`, `unchecked`, `incomplete`, `errors` and `gaps` are derived from
-    `notices`. `failures` is the failure table, which has no effect on the status. `tools` sums it up for each
-    write tool of a machine.
+    in `notes`. `examples` is set for an `AgentMachine`, which runs that many generated examples and tries
+    the cells of its grid, but not every plan. `notes`, `unchecked`, `incomplete`, `errors` and `gaps` are
+    derived from `notices`. `failures` is the failure table, which has no effect on the status. `tools` sums
+    it up for each write tool of a machine.
     """
 
     name: str
@@ -679,11 +683,15 @@ class ConflictPart(Part):
 
 
 class GatePart(Part):
-    """The result of a gate on the whole report. `text` gives the required and the actual figure."""
+    """The result of a gate on the whole report. `text` gives the required and the actual figure.
+
+    If it `omits_machines`, it was met by the explored tests alone, and not by all cells.
+    """
 
     gate: Literal["fail-under", "require", "baseline"]
     passed: bool
     text: str
+    omits_machines: bool = False
 
 
 class Report(Part):

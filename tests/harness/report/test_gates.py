@@ -13,9 +13,11 @@ import pytest
 from tests.messages import assert_message, raises_message
 
 from sagaproof._api.report_outputs import Publisher
+from sagaproof._plugin.reports import SessionReport
 from sagaproof._report.baseline import Known, apply_baseline, still_needed
 from sagaproof._report.baseline_file import read_known, write_known
 from sagaproof._report.gates import Gates, apply_gates
+from sagaproof._report.json_file import as_json
 from sagaproof._report.schema import (
     CheckPart,
     ExclusionPart,
@@ -113,6 +115,46 @@ def test_the_cells_of_all_scenarios_are_counted_together(scenario_of: Make) -> N
 
     assert gate.passed
     assert "3 of 4" in gate.text
+
+
+@pytest.mark.parametrize("gates", [Gates(fail_under=100), Gates(require=("undo",))], ids=["share", "phase"])
+@pytest.mark.parametrize(
+    ("explored", "machine", "passed", "omits_machines"),
+    [
+        (None, "held,held", True, False),
+        (None, "held,skipped", False, False),
+        ("held,held", "held,held", True, False),
+        ("held,held", "held,skipped", True, True),
+        ("held,skipped", "held,held", False, False),
+        ("excluded,excluded", "held,held", True, False),
+        ("excluded,excluded", "held,skipped", False, False),
+    ],
+)
+def test_machines_count_unless_only_the_explored_tests_meet_a_gate(
+    scenario_of: Make, gates: Gates, *, explored: str | None, machine: str, passed: bool, omits_machines: bool
+) -> None:
+    scenarios = [scenario_of("machine", grid=grid({"undo": machine}), examples=5)]
+    scenarios += [scenario_of("test", grid=grid({"undo": explored}))] if explored else []
+
+    (gate,) = apply_gates(Report(scenarios=tuple(scenarios)), gates).gates
+
+    assert (gate.passed, gate.omits_machines) == (passed, omits_machines)
+
+
+def test_pytest_always_shows_a_gate_that_only_the_explored_tests_meet(scenario_of: Make) -> None:
+    session = SessionReport(Publisher(Gates(fail_under=100, require=("undo", "forward"))), None)
+    session.is_nested = True
+    for scenario in (
+        scenario_of("machine", grid=grid({"forward": "held,held", "undo": "held,skipped"}), examples=5),
+        scenario_of("test", grid=grid({"forward": "held,held", "undo": "held,held"})),
+    ):
+        session.record(scenario.name, as_json(Report(scenarios=(scenario,))))
+
+    share, phase = session.finish(verbose=False)
+
+    assert (share.fails, phase.fails) == (False, False)
+    assert_message(share.text, "4 of 4", "explored tests only", "3 of 4", "75.0")
+    assert_message(phase.text, "2 of 2", "explored tests only", "1 of 2", "50.0")
 
 
 def test_a_gate_that_fails_names_what_was_skipped(report_of: Make) -> None:

@@ -66,6 +66,7 @@ class Caveat(NamedTuple):
 
     kind: Kind
     operation: str
+    is_escalated: bool = False
 
     @property
     def text(self) -> str:
@@ -177,7 +178,8 @@ class Policy(NamedTuple):
             for fate in (*fates.left, *fates.traces, *fates.rows):
                 is_reported = self.accepts(fate) and not self.tolerates(fate)
                 if is_reported and fate.reason in _KINDS and fate.cause is not None:
-                    caveats.append(Caveat(_KINDS[fate.reason], fate.cause.operation.full))
+                    is_escalated = fate.visibility is Visibility.ESCALATED
+                    caveats.append(Caveat(_KINDS[fate.reason], fate.cause.operation.full, is_escalated))
         return tuple(dict.fromkeys(caveats))
 
 

@@ -22,6 +22,7 @@ from sagaproof._report.html.overview import overview, verdict
 from sagaproof._report.html.problem import ProblemView, by_impact, problem_views, short_places
 from sagaproof._report.html.state import value_text
 from sagaproof._report.schema import CheckPart, CodePart, FindingPart, Report, ScenarioPart, UndoCodePart
+from sagaproof._report.text.checked import report_line
 from sagaproof._report.text.lines import gaps_text, headline, level_line, tally_line
 from sagaproof._report.text.messages import notice_messages
 from sagaproof._report.text.undo_coverage import code_lines, ranges
@@ -60,6 +61,7 @@ def as_html(report: Report) -> str:
         facets=facets,
         filters=_filters(facets.values()),
         passes=group_by_message((one.name, line) for one in report.scenarios if (line := level_line(one))),
+        checked_line=report_line(report.scenarios),
         script=Markup(script),  # noqa: S704  # our own file, with no report data in it
         script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
         failure_headings=HEADINGS,

@@ -99,6 +99,7 @@ def _check(rows: Sequence[CheckPart]) -> CheckPart:
     over = min((row.over_runs for row in rows if row.over_runs), key=_CHECKS.index, default=None)
     counts.update(filter(None, (over,)))
     applies = any(row.state != "not applicable" for row in rows)
+    vacuous = [row.vacuous for row in rows if row.vacuous is not None]
     return CheckPart(
         check=rows[0].check,
         state=check_state(counts["violated"], counts["held"], applies=applies),
@@ -106,6 +107,7 @@ def _check(rows: Sequence[CheckPart]) -> CheckPart:
         violated=counts["violated"],
         not_reached=counts["not reached"],
         over_runs=over,
+        vacuous=sum(vacuous) if len(vacuous) == len(rows) else None,
     )
 
 
@@ -155,9 +157,9 @@ def merge_findings(
 
 
 def merge_warnings(warnings: Iterable[WarningPart]) -> tuple[WarningPart, ...]:
-    """Keep each warning with its smallest plan."""
+    """Keep each warning with its smallest plan. A run without an escalation comes before those with one."""
     merged = (
-        min(same, key=lambda one: plan_key(one.plan))
+        min(same, key=lambda one: (one.is_escalated, plan_key(one.plan)))
         for same in _group(((one.kind, one.operation), one) for one in warnings)
     )
     return tuple(sorted(merged, key=lambda one: (one.kind, one.operation)))

@@ -15,6 +15,7 @@ from sagaproof._printable import printable
 from sagaproof._report.formatting import group_by_message
 from sagaproof._report.problems import problems_of
 from sagaproof._report.schema import Report, ScenarioPart
+from sagaproof._report.text.checked import checked_by, checked_line, report_line
 from sagaproof._report.text.lines import (
     gaps_text,
     headline,
@@ -55,7 +56,7 @@ def _in_red(line: str, *, from_: str) -> Text:
 
 
 def print_summary(report: Report, console: Console, *, verbose: bool = False) -> None:
-    """Print the table of scenarios, followed by errors, gates, conflicts, gaps and warnings."""
+    """Print the table of scenarios, followed by errors, gates, gaps, warnings and what was checked."""
     columns = ["scenario", "status", "problems", "expected", "runs"]
     if verbose:
         columns = ["scenario", "status", "problems", "findings", "expected", "tally"]
@@ -151,7 +152,12 @@ def _closing_lines(report: Report, *, verbose: bool) -> Iterator[str]:
             yield from (f"{scenario.name}: {word}: {text}" for text in texts)
     messages = []
     for scenario in report.scenarios:
-        own = [*notice_messages(scenario, verbose=verbose), *effect_warnings(scenario)]
+        own = [*notice_messages(scenario, verbose=verbose), *effect_warnings(scenario, verbose=verbose)]
         messages += [(scenario.name, str(message)) for message in own]
     messages += [(scenario.name, level_line(scenario)) for scenario in report.scenarios]
     yield from (f"{names}: {line}" for names, line in group_by_message(messages) if line)
+    for scenario in report.scenarios if verbose and len(report.scenarios) > 1 else ():
+        if checked := checked_line([checked_by(scenario)]):
+            yield f"{scenario.name}: {checked}"
+    if total := report_line(report.scenarios):
+        yield total

@@ -69,7 +69,13 @@ def tally_line(scenario: ScenarioPart) -> str:
         return "nothing was attempted"
     depth = f"with up to {plural(tried[-1].k, 'fault')}" if tried[-1].k else "without faults"
     if scenario.examples is not None:
-        return f"a random sample of the plans {depth}"
+        cells = scenario.cells
+        tried = (
+            "every cell"
+            if cells.covered == cells.coverable
+            else f"{cells.covered} of {cells.coverable} cells"
+        )
+        return f"{tried}, not every plan {depth}"
     if scenario.status == "empty":
         return f"{_shard_prefix(scenario)}empty: all plans {depth} belong to other shards"
     reachable, run, pruned, skipped = (

@@ -14,6 +14,7 @@ from sagaproof._report.formatting import plural
 from sagaproof._report.problems import new_problems, problems_of
 from sagaproof._report.schema import ProblemPart, Report, ScenarioPart
 from sagaproof._report.text.card import place_of
+from sagaproof._report.text.checked import report_line
 from sagaproof._report.text.lines import effort_text, gaps_text, tally_line
 from sagaproof._report.tool_table import TOOL_HEADINGS, tool_cells
 
@@ -30,7 +31,7 @@ def as_markdown(report: Report, *, bytes_max: int = BYTES_MAX, has_all_rows: boo
 
     The failure tables get the room that is left, unless it `has_all_rows`. User data is escaped.
     """
-    text = "\n".join([_headline(report), "", *_table(report), *_remarks(report)]) + "\n"
+    text = "\n".join([_headline(report), "", *_checked(report), *_table(report), *_remarks(report)]) + "\n"
     ranked = sorted(
         ((problem, scenario) for scenario in report.scenarios for problem in new_problems(scenario)),
         key=lambda pair: SEVERITIES.index(pair[0].severity),
@@ -78,6 +79,11 @@ def _headline(report: Report) -> str:
     if not found and any(scenario.status == "error" for scenario in report.scenarios):
         return f"## sagaproof: {many}harness error after {effort}"
     return f"## sagaproof: {many}{plural(found, 'problem') if found else 'no problems'} in {effort}"
+
+
+def _checked(report: Report) -> list[str]:
+    line = report_line(report.scenarios)
+    return [f"{line[0].upper()}{line[1:]}.", ""] if line else []
 
 
 def _table(report: Report) -> Iterator[str]:

@@ -6,6 +6,7 @@ from typing import Final, Literal, NamedTuple
 
 from sagaproof._checks import catalogue
 from sagaproof._model.notice import is_uncalled_service
+from sagaproof._report.formatting import plural
 from sagaproof._report.schema import NoticePart, ScenarioPart
 
 _GAP_NAMES: Final = {
@@ -49,12 +50,16 @@ def notice_messages(scenario: ScenarioPart, *, verbose: bool) -> list[Message]:
     return sorted(dict.fromkeys(messages), key=lambda message: order.index(message.kind))
 
 
-def effect_warnings(scenario: ScenarioPart) -> list[Message]:
-    """Return a warning for each effect that the level allows to remain, with the plan that shows it."""
-    return [
-        Message("warning", f"{warning.text} ({warning.plan or 'no fault'}) [{warning.kind}]")
-        for warning in scenario.warnings
-    ]
+def effect_warnings(scenario: ScenarioPart, *, verbose: bool = True) -> list[Message]:
+    """Return a warning for each effect that the level allows to remain, with the plan that shows it.
+
+    Without `verbose`, the escalated ones are only counted.
+    """
+    listed = [warning for warning in scenario.warnings if verbose or not warning.is_escalated]
+    texts = [f"{warning.text} ({warning.plan or 'no fault'}) [{warning.kind}]" for warning in listed]
+    if escalated := len(scenario.warnings) - len(listed):
+        texts.append(f"{plural(escalated, 'failure')} can leave an effect that is escalated; details with -v")
+    return [Message("warning", text) for text in texts]
 
 
 def gap_names(scenario: ScenarioPart) -> list[str]:
