@@ -99,8 +99,8 @@ def summary_line(*, covered: int = 194, idle: int = 0, gaps: tuple[str, ...] = (
         (
             {"idle": 30, "gaps": (*(f"the tool t{number:02}" for number in range(30)), "unfinished tasks")},
             (
-                "; gaps: unfinished tasks, the tool t00, the tool t01, the tool t02, the tool t03, the tool t04, "
-                "25 more tools with -v"
+                "; gaps: unfinished tasks, the tool t00, the tool t01, the tool t02, the tool t03, "
+                "the tool t04, 25 more tools with -v"
             ),
         ),
     ],
