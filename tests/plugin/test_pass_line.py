@@ -66,6 +66,16 @@ def test_escalated_effects_are_listed_only_with_v(example: Any) -> None:
     made.run("-k", "logs").says("mail.send may have taken effect").does_not_say(ESCALATED)
 
 
+def test_an_effect_that_only_some_runs_escalate_is_listed(example: Any) -> None:
+    sometimes = TESTS.replace('["lost answer"]', '["lost answer", "outage"]').replace(
+        'report(f"', '(report if isinstance(error, TimeoutError) else logging.exception)(f"'
+    )
+
+    example({"test_it": sometimes}).run("-k", "escalates").came_to(0, passed=1, deselected=1).says(
+        "mail.send may have taken effect"
+    )
+
+
 def summary_line(*, covered: int = 194, idle: int = 0, gaps: tuple[str, ...] = ()) -> str:
     unknown = dict.fromkeys(("writes_twice", "stops_half_done", "is_safe_to_repeat", "tells_truth"))
     tools = [

@@ -200,8 +200,9 @@ class Campaign:
     """The result of exploring one saga.
 
     `seconds` is real time. `notices` has the notes, gaps and harness errors. `warnings` has the smallest run
-    that shows each surfaced failure. `sample` is set for an `AgentMachine`, and `engine` for a workflow with
-    activities. `rows` has the unmerged rows of the failure table, each with its script.
+    that shows each surfaced failure, and `unescalated` those of them that some run did not escalate.
+    `sample` is set for an `AgentMachine`, and `engine` for a workflow with activities.
+    `rows` has the unmerged rows of the failure table, each with its script.
     `unverified_steps` are the operations whose compensations count only because their requests match.
     """
 
@@ -226,6 +227,7 @@ class Campaign:
     engine: str = ""
     rows: list[tuple[str, Row]] = field(default_factory=list)
     unverified_steps: frozenset[str] = frozenset()
+    unescalated: set[Caveat] = field(default_factory=set)
 
     @property
     def runs(self) -> int:

@@ -8,6 +8,7 @@ from typing import Final
 
 from sagaproof._checks.campaign_check import Check
 from sagaproof._checks.catalogue import TRAITS, rank
+from sagaproof._checks.fate.policy import Escalated
 from sagaproof._checks.protocol import Facts, RunCheck, RunName, State, Verdict
 from sagaproof._coverage.results import CodeFound
 from sagaproof._model.fault import applicable
@@ -127,6 +128,8 @@ class Collector:
         for caveat in result.caveats:
             known = self.campaign.warnings.get(caveat, run)
             self.campaign.warnings[caveat] = run if _is_smaller(result.plan, known[1]) else known
+            if not isinstance(caveat, Escalated):
+                self.campaign.unescalated.add(caveat)
 
     def add_findings(self, result: RunResult, store: ResultStore, without: Container[Cause] = ()) -> None:
         """Keep the findings of a run that no subset of its plan shows, except those of some causes."""

@@ -183,15 +183,10 @@ def test_only_escalated_warnings_share_a_line(passing: Make) -> None:
         assert all(one.text in render(Report(scenarios=(scenario,))) for one in warnings)
 
 
-def test_a_warning_is_not_escalated_if_one_run_does_not_escalate() -> None:
-    small, large = "a.b.1=503", "a.b.1=503,a.c.1=503"
-    runs = {
-        Caveat("unfinished", "a.b", is_escalated=True): ("", Plan.parse(small)),
-        Caveat("unfinished", "a.b"): ("", Plan.parse(large)),
-    }
-    built = build_scenario(Outcome(Campaign("it", Settings(), (), warnings=runs))).warnings
-    merged = merge_warnings(
-        [warning("a.b", is_escalated=True, plan=small), warning("a.b", is_escalated=False, plan=large)]
-    )
+@pytest.mark.parametrize("others", [True, False])
+def test_a_merged_warning_is_escalated_only_if_it_is_in_every_report(others: bool) -> None:
+    larger = warning("a.b", is_escalated=others, plan="a.b.1=503,a.c.1=503")
 
-    assert [(one.is_escalated, one.plan) for one in (*built, *merged)] == [(False, large)] * 2
+    (merged,) = merge_warnings([warning("a.b", is_escalated=True), larger])
+
+    assert (merged.is_escalated, merged.plan) == (others, "a.b.1=503")

@@ -66,12 +66,17 @@ class Caveat(NamedTuple):
 
     kind: Kind
     operation: str
-    is_escalated: bool = False
 
     @property
     def text(self) -> str:
         """The warning as a sentence."""
         return _TEXTS[self.kind].format(self.operation)
+
+
+class Escalated(Caveat):
+    """A warning about effects that an escalation names. It equals the same warning without one."""
+
+    __slots__ = ()
 
 
 class Suspicion(Caveat):
@@ -178,9 +183,11 @@ class Policy(NamedTuple):
             for fate in (*fates.left, *fates.traces, *fates.rows):
                 is_reported = self.accepts(fate) and not self.tolerates(fate)
                 if is_reported and fate.reason in _KINDS and fate.cause is not None:
-                    is_escalated = fate.visibility is Visibility.ESCALATED
-                    caveats.append(Caveat(_KINDS[fate.reason], fate.cause.operation.full, is_escalated))
-        return tuple(dict.fromkeys(caveats))
+                    warning = Escalated if fate.visibility is Visibility.ESCALATED else Caveat
+                    caveats.append(warning(_KINDS[fate.reason], fate.cause.operation.full))
+        # A failure can leave several effects, and is escalated only if all of them are.
+        unescalated = {caveat: caveat for caveat in caveats if not isinstance(caveat, Escalated)}
+        return tuple(unescalated.get(caveat, caveat) for caveat in dict.fromkeys(caveats))
 
 
 STRICT: Final = Policy()

@@ -142,7 +142,6 @@ def _replay_level(campaign: Campaign) -> str:
 
 
 def _warnings(campaign: Campaign) -> tuple[WarningPart, ...]:
-    """Return the warnings. If only some runs escalate a failure, show one that does not."""
     return tuple(
         WarningPart(
             kind=caveat.kind,
@@ -151,10 +150,9 @@ def _warnings(campaign: Campaign) -> tuple[WarningPart, ...]:
             plan=str(plan),
             script=script,
             replay=_replay(campaign, script, plan) if campaign.sample is None else "",
-            is_escalated=caveat.is_escalated,
+            is_escalated=caveat not in campaign.unescalated,
         )
         for caveat, (script, plan) in sorted(campaign.warnings.items())
-        if not caveat.is_escalated or caveat._replace(is_escalated=False) not in campaign.warnings
     )
 
 

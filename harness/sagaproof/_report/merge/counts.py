@@ -157,9 +157,11 @@ def merge_findings(
 
 
 def merge_warnings(warnings: Iterable[WarningPart]) -> tuple[WarningPart, ...]:
-    """Keep each warning with its smallest plan. A run without an escalation comes before those with one."""
+    """Keep each warning with its smallest plan. It is escalated only if it is in every report."""
     merged = (
-        min(same, key=lambda one: (one.is_escalated, plan_key(one.plan)))
+        min(same, key=lambda one: plan_key(one.plan)).model_copy(
+            update={"is_escalated": all(one.is_escalated for one in same)}
+        )
         for same in _group(((one.kind, one.operation), one) for one in warnings)
     )
     return tuple(sorted(merged, key=lambda one: (one.kind, one.operation)))

@@ -69,13 +69,9 @@ def tally_line(scenario: ScenarioPart) -> str:
         return "nothing was attempted"
     depth = f"with up to {plural(tried[-1].k, 'fault')}" if tried[-1].k else "without faults"
     if scenario.examples is not None:
-        cells = scenario.cells
-        tried = (
-            "every cell"
-            if cells.covered == cells.coverable
-            else f"{cells.covered} of {cells.coverable} cells"
-        )
-        return f"{tried}, not every plan {depth}"
+        covered, coverable = scenario.cells.covered, scenario.cells.coverable
+        cells = "every cell" if covered == coverable else f"{covered} of {coverable} cells"
+        return f"{cells}, not every plan {depth}"
     if scenario.status == "empty":
         return f"{_shard_prefix(scenario)}empty: all plans {depth} belong to other shards"
     reachable, run, pruned, skipped = (
