@@ -10,9 +10,6 @@ from typing import Any
 import pytest
 from rich.console import Console
 
-from sagaproof._checks.fate.policy import Caveat
-from sagaproof._model.plan import Plan
-from sagaproof._report.build.scenario import build_scenario
 from sagaproof._report.html.page import as_html
 from sagaproof._report.json_file import from_json
 from sagaproof._report.merge.counts import merge_warnings, sum_checks
@@ -29,9 +26,6 @@ from sagaproof._report.text.checked import checked_by, checked_line, report_line
 from sagaproof._report.text.console import as_text, print_summary
 from sagaproof._report.text.markdown import as_markdown
 from sagaproof._report.text.messages import effect_warnings
-from sagaproof._search.campaign import Campaign
-from sagaproof._search.expected_findings import Outcome
-from sagaproof._search.settings import Settings
 
 Make = Callable[..., ScenarioPart]
 SLUGS = ("reverse-order", "no-unwind-past-pivot", "no-silent-undo-failure")
