@@ -73,6 +73,12 @@ class Caveat(NamedTuple):
         return _TEXTS[self.kind].format(self.operation)
 
 
+class Escalated(Caveat):
+    """A warning about effects that an escalation names. It equals the same warning without one."""
+
+    __slots__ = ()
+
+
 class Suspicion(Caveat):
     """A violation that rests on a guess, and is only a warning: how a mock fails, or what a copy does."""
 
@@ -177,8 +183,11 @@ class Policy(NamedTuple):
             for fate in (*fates.left, *fates.traces, *fates.rows):
                 is_reported = self.accepts(fate) and not self.tolerates(fate)
                 if is_reported and fate.reason in _KINDS and fate.cause is not None:
-                    caveats.append(Caveat(_KINDS[fate.reason], fate.cause.operation.full))
-        return tuple(dict.fromkeys(caveats))
+                    warning = Escalated if fate.visibility is Visibility.ESCALATED else Caveat
+                    caveats.append(warning(_KINDS[fate.reason], fate.cause.operation.full))
+        # A failure can leave several effects, and is escalated only if all of them are.
+        unescalated = {caveat: caveat for caveat in caveats if not isinstance(caveat, Escalated)}
+        return tuple(unescalated.get(caveat, caveat) for caveat in dict.fromkeys(caveats))
 
 
 STRICT: Final = Policy()

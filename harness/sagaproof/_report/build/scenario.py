@@ -150,6 +150,7 @@ def _warnings(campaign: Campaign) -> tuple[WarningPart, ...]:
             plan=str(plan),
             script=script,
             replay=_replay(campaign, script, plan) if campaign.sample is None else "",
+            is_escalated=caveat not in campaign.unescalated,
         )
         for caveat, (script, plan) in sorted(campaign.warnings.items())
     )
