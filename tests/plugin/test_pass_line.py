@@ -9,6 +9,7 @@ import pytest
 
 from sagaproof._plugin.machines import machine_lines
 from sagaproof._plugin.reports import summarize_campaign
+from sagaproof._report.json_file import from_json
 from sagaproof._report.schema import CellsPart, GridPart, ScenarioPart, ToolPart
 
 TESTS = """
@@ -41,7 +42,7 @@ def test_passing_tests_share_a_line_and_with_v_each_has_its_own(example: Any) ->
 
     ran = made.run().came_to(0, passed=2)
     ran.shows(
-        r"\n2 passing tests checked (\d+) of \1 cells; the pivot in (at most )?\d+ runs; "
+        r"\n2 passing tests checked (\d+) of \1 cells; the pivot in \d+ runs; "
         r"reverse order \(skipped in 1 test\) and failed compensations were never reached\n"
     )
     assert ran.output.count("checked ") == 1
@@ -50,6 +51,42 @@ def test_passing_tests_share_a_line_and_with_v_each_has_its_own(example: Any) ->
         r"test_escalates  no problems.*\n  checked .* never reached\n",
         r"test_logs  no problems.*\n  checked .*; the check of reverse order was skipped\n",
     )
+
+
+VACUOUS = """
+    from sagaproof import explore
+
+    def mail(world, key):
+        world.direct.mail.send(to="ann@example.com", subject="Hello", body="Yours", key=key)
+
+    def credit_and_mail(world):
+        world.direct.billing.issue_credit(customer="cus_7", amount=5, key="credit-7")
+        mail(world, "mail-7")
+
+    @explore(level="strict", faults=1)
+    def test_alone(world):
+        try:
+            mail(world, "mail-7")
+        except Exception:
+            return "escalated"
+
+    @explore(level="basic", faults=1, families=["lost answer"])
+    def test_together(world):
+        world.billing.add_customer("cus_7")
+        world.together(lambda: credit_and_mail(world), lambda: mail(world, "mail-8"))
+"""
+
+
+def test_a_pivot_with_nothing_before_it_is_reached_but_not_judged(example: Any) -> None:
+    ran = example({"test_it": VACUOUS}).run("--saga-report=out")
+
+    alone, together = (
+        next(one for one in scenario.checks if one.check == "no-unwind-past-pivot")
+        for scenario in from_json(ran.text("out/report.json")).scenarios
+    )
+    assert alone.state == "held"
+    assert alone.held == alone.vacuous
+    assert 0 < (together.vacuous or 0) < together.held
 
 
 def test_a_replay_does_not_say_what_it_checked(example: Any) -> None:

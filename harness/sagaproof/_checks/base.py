@@ -12,7 +12,17 @@ from sagaproof._checks.fate.record import Fate
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._checks.protocol import State, Verdict
 
-__all__ = ["HELD_VACUOUSLY", "UNRANKED", "Builtin", "Mistake", "Traits", "about", "fates_in", "without_fates"]
+__all__ = [
+    "HELD_VACUOUSLY",
+    "UNRANKED",
+    "Builtin",
+    "Mistake",
+    "Traits",
+    "about",
+    "fates_in",
+    "vacuous_mark",
+    "without_fates",
+]
 
 UNRANKED: Final = 100
 
@@ -69,6 +79,11 @@ class Builtin:
         check = copy.copy(self)
         check.policy = policy
         return check
+
+
+def vacuous_mark(slug: str) -> str:
+    """Return what the passed checks of a run include beside a slug, if that check has `HELD_VACUOUSLY`."""
+    return f"{slug} (vacuously)"
 
 
 class _VerdictOnFates(Verdict):

@@ -84,6 +84,7 @@ class CheckCount:
     """How often a check passed, failed or was not reached, and whether it applies.
 
     A run check counts once per run. A campaign check counts once, and its verdict is `over_runs`.
+    In `vacuous` of the `held` runs, the check had nothing to decide.
     """
 
     held: int = 0
@@ -91,6 +92,7 @@ class CheckCount:
     not_reached: int = 0
     applies: bool = True
     over_runs: State | None = None
+    vacuous: int = 0
 
 
 @dataclass(slots=True)

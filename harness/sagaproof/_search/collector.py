@@ -6,6 +6,7 @@ from collections.abc import Container, Iterable, Mapping, Sequence
 from functools import lru_cache, partial
 from typing import Final
 
+from sagaproof._checks.base import vacuous_mark
 from sagaproof._checks.campaign_check import Check
 from sagaproof._checks.catalogue import TRAITS, rank
 from sagaproof._checks.fate.policy import Escalated
@@ -105,6 +106,7 @@ class Collector:
         for slug, count in self._run_checks:
             count.violated += slug in result.violations
             count.held += slug in result.passed
+            count.vacuous += slug in result.passed and vacuous_mark(slug) in result.passed
         self.add_findings(result, store)
 
     def _count_verdicts(self, script: str, result: RunResult) -> None:
@@ -113,6 +115,7 @@ class Collector:
                 count.violated += 1
             elif slug in result.passed:
                 count.held += 1
+                count.vacuous += vacuous_mark(slug) in result.passed
             else:
                 count.not_reached += 1
         run, failed = (script, result.plan), bool(result.violations)

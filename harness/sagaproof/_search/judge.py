@@ -6,7 +6,7 @@ from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Se
 from typing import Final, NamedTuple
 
 from sagaproof._checks.analysis.storage_damage import is_excused
-from sagaproof._checks.base import Builtin
+from sagaproof._checks.base import HELD_VACUOUSLY, Builtin, vacuous_mark
 from sagaproof._checks.best_effort import BestEffort
 from sagaproof._checks.campaign_check import CampaignCheck, Check, Fold, JoinedFold
 from sagaproof._checks.catalogue import TRAITS
@@ -122,6 +122,7 @@ class Judge:
             return self._judge(history, self._checks, history)
         # Most checks assume one saga with one outcome, so they get the part of each saga separately.
         violations, passed, caveats = self._judge(history, self._in_scope("run"), history)
+        refuted_marks: set[str] = set()  # a check is vacuous only if no saga has tested it
         for saga, verdicts in self._judge_sagas(history):
             for slug, verdict in verdicts.violations.items():
                 # The history of a saga numbers its calls anew, but the report shows the whole run.
@@ -129,7 +130,9 @@ class Judge:
                 claim = f"saga {saga.history.saga}: {verdict.claim}"
                 violations.setdefault(slug, verdict._replace(claim=claim, calls=calls))
             passed |= verdicts.passed
+            refuted_marks |= set(map(vacuous_mark, verdicts.passed)) - verdicts.passed
             caveats += verdicts.caveats
+        passed -= refuted_marks
         if violations:
             passed = passed.difference(violations)  # one saga may pass a check that another violates
             caveats = ()
@@ -173,6 +176,8 @@ class Judge:
                 continue
             if verdict.state is State.HELD:
                 passed.append(check.slug)
+                if verdict is HELD_VACUOUSLY:
+                    passed.append(vacuous_mark(check.slug))
             elif verdict.state is State.VIOLATED and not is_excused(history, check, verdict):
                 violations[check.slug] = with_shown_state(verdict, view, self._secret_names)
         slugs = frozenset(passed)  # most runs share one of a few such sets

@@ -191,6 +191,7 @@ def _check(slug: str, count: CheckCount) -> CheckPart:
         violated=count.violated,
         not_reached=count.not_reached,
         over_runs=None if count.over_runs is None else count.over_runs.value,
+        vacuous=count.vacuous,
     )
 
 
