@@ -7,6 +7,8 @@ from tests.seeds import soak_seeds
 from sagaproof import AgentMachine, Script, ToolCall, explore
 from sagaproof._api.machine_results import RESULTS
 from sagaproof._machine.profiles import PROFILES
+from sagaproof._model.plan import Plan
+from sagaproof.machine import IfFailed
 from sagaproof.saga import Runtime
 from sagaproof_scenarios.credit_ticket_reply.on_runtime import issue_credit, read_order, reply, set_status
 from sagaproof_scenarios.credit_ticket_reply.scenarios import set_up
@@ -49,6 +51,35 @@ def test_a_failed_lookup_is_not_the_cause_of_a_case_if_the_call_then_succeeds(cr
     machine = type("Support", (AgentMachine,), attributes)
     script = Script("gives up after the reply", (REPLY,), give_up_after=1)
     machine.replay(script, f"{crash},mail.lookup.1@1=503/all", level="strict")
+
+
+def status(value, call_id, if_failed=IfFailed.GIVE_UP):
+    return ToolCall("set_status", {"ticket": "9104", "status": value}, call_id, if_failed)
+
+
+BOUNCE = REPLY._replace(args={**REPLY.args, "to": "nobody"})
+JOURNAL_FAULTS = {
+    "a value is set again over an update whose record was lost": (
+        (status("solved", "c1"), status("pending", "c2", IfFailed.GO_ON), status("solved", "c3")),
+        "crm.set_ticket_status.2:2@1=422,journal.append.4=lost-record",
+    ),
+    "the record of a retry is lost after a rejection": (
+        (status("solved", "c1"), BOUNCE._replace(if_failed=(BOUNCE._replace(call_id="c3"),))),
+        "journal.append.6=lost-record",
+    ),
+    "a rejection cannot be recorded": (
+        (status("solved", "c1"), BOUNCE._replace(if_failed=IfFailed.GO_ON)),
+        "journal.append.5=write-fails",
+    ),
+}
+
+
+@pytest.mark.parametrize("case", JOURNAL_FAULTS)
+def test_it_is_not_blamed_for_what_its_journal_kept_from_it(case):
+    calls, plan = JOURNAL_FAULTS[case]
+    attributes = {"agent": start, "recover": resume, "set_up": set_up, "tools": {"reply": {}}}
+    with type("Support", (AgentMachine,), attributes)._trials() as trials:
+        assert trials.of(Script(case, calls), Plan.parse(plan)).violated == {}
 
 
 @pytest.mark.parametrize(

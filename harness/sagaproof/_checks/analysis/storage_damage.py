@@ -11,6 +11,7 @@ from sagaproof._model.fault import Damage
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
+from sagaproof._model.point import Phase
 
 
 def is_excused(history: History, check: object, verdict: Verdict) -> bool:
@@ -19,7 +20,7 @@ def is_excused(history: History, check: object, verdict: Verdict) -> bool:
         return False
     traits = check.traits if isinstance(check, Builtin) else None
     about = [history.calls[index] for index in verdict.calls]
-    if any(_is_unknowable(history, call, traits) for call in about):
+    if any(_is_unknowable(history, call, traits) or _replaces_unknowable(history, call) for call in about):
         return True
     if traits is None or not traits.needs_journal:
         return False
@@ -32,7 +33,9 @@ def is_excused(history: History, check: object, verdict: Verdict) -> bool:
 
 def _is_unknowable(history: History, call: Call, traits: Traits | None) -> bool:
     """Return whether a call followed a lost record, and the check needs what only that record held."""
-    death = next((death for lost, death in _losses(history) if lost < call.started < death), None)
+    # A recorded rejection says nothing about a later attempt, as when the model requests the call again.
+    began = next((one.position for one in call.arrivals if not _is_refused(one)), call.started)
+    death = next((death for lost, death in _losses(history) if lost < began < death), None)
     if death is None:
         return False
     if _has_outlasted_its_key(call):
@@ -40,6 +43,21 @@ def _is_unknowable(history: History, call: Call, traits: Traits | None) -> bool:
     if traits is None or traits.lost_record == "resumed":
         return not _is_repeated(history, call, death)
     return traits.lost_record == "never"
+
+
+def _replaces_unknowable(history: History, call: Call) -> bool:
+    """Return whether an update overwrites one that the saga cannot know of.
+
+    If that one changed `solved` to `pending`, setting `solved` again has an effect that nobody could foresee.
+    """
+    if not call.operation.is_update or call.phase is not Phase.FORWARD:
+        return False
+    ref = call.operation.ref or ""
+    for earlier in reversed(history.calls[: call.index]):
+        is_same_object = earlier.first.args.get(ref) == call.first.args.get(ref)
+        if earlier.effects and earlier.operation.full == call.operation.full and is_same_object:
+            return _is_unknowable(history, earlier, None)
+    return False
 
 
 def _has_outlasted_its_key(call: Call) -> bool:

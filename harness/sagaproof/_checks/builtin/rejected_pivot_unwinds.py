@@ -15,7 +15,7 @@ from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violat
 from sagaproof._model.certainty import is_definite, says_not_applied
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Died, Responded
+from sagaproof._model.event import Died, Responded, StoreWrite
 from sagaproof._model.fault import Observed
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
@@ -89,7 +89,9 @@ def _is_past_return(history: History) -> bool:
 
 
 def _has_another_reason(history: History, pivot: Call) -> bool:
-    """Whether another call or an undo failed, or an effect has no compensation."""
+    """Whether another call, an undo or a durable write failed, or an effect has no compensation."""
+    if any(one.fault and FAULTS[one.fault].learnt is Observed.RAISED for one in history.of(StoreWrite)):
+        return True
     others = (c for c in history.calls if c is not pivot and not c.operation.escalates)
     if not all(map(history.went_well_unaided, others)) or any(e.environment for e in history.effects):
         return True
