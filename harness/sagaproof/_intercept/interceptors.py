@@ -36,6 +36,7 @@ _INTERCEPTORS: Final = {
     "aiosmtplib": "aiosmtplib",
     "django.core.mail.backends.locmem": "django_mail",
     "flask_mail": "flask_mail",
+    "ssl": "certificates",
 }
 """For each library, the module of `clients` whose `install(library, stack)` intercepts it."""
 

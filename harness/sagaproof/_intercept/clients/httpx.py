@@ -65,7 +65,7 @@ def install(library: ModuleType, stack: ExitStack) -> None:
 
 
 def _shared_ssl_context(create: Callable[..., ssl.SSLContext], *args: Any, **kwargs: Any) -> ssl.SSLContext:
-    """Create a default SSL context only once. Loading its certificates would take most of a run."""
+    """Create a default SSL context only once. Even without certificates, it costs as much as a request."""
     if args or kwargs.get("cert") is not None or not isinstance(kwargs.get("verify", True), bool):
         return create(*args, **kwargs)
     key = (create, os.environ.get("SSL_CERT_FILE"), os.environ.get("SSL_CERT_DIR"), *sorted(kwargs.items()))
