@@ -11,6 +11,7 @@ from typing import Any, Final
 from sagaproof._drivers.frameworks.factory import Factory
 from sagaproof._drivers.frameworks.final_response import give_up_arguments
 from sagaproof._drivers.frameworks.mcp_client import Connection, connect
+from sagaproof._drivers.frameworks.mcp_schemas import remembering_schemas
 from sagaproof._drivers.frameworks.messages import (
     GIVE_UP,
     OfferedTool,
@@ -73,7 +74,7 @@ class McpDriver:
     @asynccontextmanager
     async def process(self) -> AsyncIterator[None]:
         """Enclose one process of the server, and disconnect at its end."""
-        with lockstep():
+        with lockstep(), remembering_schemas():
             try:
                 async with AsyncExitStack() as self._stack:
                     yield
