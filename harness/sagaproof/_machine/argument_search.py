@@ -12,11 +12,11 @@ from itertools import count, islice
 from typing import Any, Final
 
 from sagaproof._machine.arguments import UNKNOWN, Argument, ResultField, Signature
-from sagaproof._machine.known_values import Label, similarity
+from sagaproof._machine.known_values import Fields, Label, similarity
 from sagaproof._machine.live_run import LiveRun, MadeCall
 from sagaproof._machine.probes import Probed, Prober
 from sagaproof._machine.working_calls import SameArgument, WorkingCalls, filled, ready_arguments
-from sagaproof._model.result_paths import scalars_of
+from sagaproof._model.result_paths import Scalar, scalars_of
 from sagaproof._words import is_id, is_reference, nouns
 
 _TRIES_ALONE: Final = 12
@@ -43,6 +43,9 @@ class ArgumentSearch:
         self._prober = prober
         self._is_write = is_write
         self._tried: set[tuple[str, str]] = set()
+        self._indexed: dict[str, MadeCall] = {}
+        self._suppliers = Fields()
+        """The arguments and result fields of the `_indexed` calls, with their tool as the value."""
 
     def alone(self, tool: str, signature: Signature) -> None:
         """Search for arguments that work at the start of a run."""
@@ -79,24 +82,51 @@ class ArgumentSearch:
 
     def _related(self, tool: str, signature: Signature) -> list[MadeCall]:
         """Return calls of the tools that most likely prepare this one."""
-        ranked, unexplained = [], []
+        others = [earlier for earlier in self.succeeded.values() if earlier.tool != tool]
+        writers = {name for name, calls in self.working.items() if calls.writes}
         uses = Counter(word for name in self.succeeded for word in set(nouns(name)))
-        for earlier in self.succeeded.values():
-            writes = earlier.tool in self.working and self.working[earlier.tool].writes
+        most_carried = self._most_carried(tool, signature)
+
+        def rank(position: int, carried: int) -> tuple[float, int]:
+            name = others[position].tool
             # A rare word, such as "comment", says more than a verb or a prefix that many tools share.
-            shared = sum(
-                1 + 1 / uses[word] for word in dict.fromkeys(nouns(tool)) if word in nouns(earlier.tool)
-            )
-            carried = len(_carried(tool, signature, earlier))
-            if earlier.tool == tool:
+            shared = sum(1 + 1 / uses[word] for word in dict.fromkeys(nouns(tool)) if word in nouns(name))
+            return -(2 * carried + shared + 2 * (name in writers)), position
+
+        # Reading a result is what takes time, so read only those that can still be among the best.
+        best: list[tuple[float, int]] = []
+        for at_best in sorted(rank(at, most_carried[earlier.tool]) for at, earlier in enumerate(others)):
+            if len(best) == _PREDECESSORS_MAX and best[-1] < at_best:
+                break
+            earlier = others[position := at_best[1]]
+            carried = len(_carried(tool, signature, earlier)) if most_carried[earlier.tool] else 0
+            if carried or earlier.tool in writers:
+                best = sorted([*best, rank(position, carried)])[:_PREDECESSORS_MAX]
+        # A tool that is no read and shows no effect may change the session, as a login does.
+        unexplained = (
+            one for one in others if one.tool not in writers and self._is_write(one.tool) is not False
+        )
+        return [*(others[position] for _, position in best), *islice(unexplained, _PREDECESSORS_MAX)]
+
+    def _most_carried(self, tool: str, signature: Signature) -> Counter[str]:
+        """Return for each tool that has succeeded how many of these arguments its call can supply at most."""
+        for earlier in self.succeeded.values():
+            if self._indexed.get(earlier.tool) is not earlier:
+                self._indexed[earlier.tool] = earlier
+                for name in earlier.args:
+                    self._suppliers.add(Label(name, earlier.tool), earlier.tool)
+                for scalar in scalars_of(earlier.result):
+                    self._suppliers.add(_field_of(earlier, scalar), earlier.tool)
+        counts: Counter[str] = Counter()
+        for name, argument in signature.items():
+            if argument.is_listed:
                 continue
-            if writes or carried:
-                ranked.append((2 * carried + shared + 2 * writes, earlier))
-            if not writes and self._is_write(earlier.tool) is not False:
-                # It is no read, and shows no effect. It may change the session, as a login does.
-                unexplained.append(earlier)
-        ranked.sort(key=lambda pair: -pair[0])
-        return [earlier for _, earlier in ranked[:_PREDECESSORS_MAX]] + unexplained[:_PREDECESSORS_MAX]
+            if is_id(name):
+                counts.update(self.succeeded.keys())
+            elif argument.is_guess:
+                fields = self._suppliers.candidates(Label(name, tool))
+                counts.update({supplier for field in fields for supplier in self._suppliers.values[field]})
+        return counts
 
     def _try(self, tool: str, signature: Signature, after: str, candidates: Iterable[Arguments]) -> None:
         """Try candidates until one works. The others leave the world as it was, so they share runs."""
@@ -243,7 +273,7 @@ def _carried(tool: str, signature: Signature, earlier: MadeCall) -> dict[str, li
         ]
         for scalar in scalars if is_id(name) or argument.is_guess else ():
             if argument.suits(scalar.value) and " " not in str(scalar.value):
-                field = Label(scalar.name or "id", f"{earlier.tool} {scalar.context}")
+                field = _field_of(earlier, scalar)
                 # Any id that the call returned is worth a try.
                 rank = max(similarity(label, field), int(is_id(name) and field.name == "id"))
                 ranked.append((rank, ResultField(earlier.tool, scalar.path)))
@@ -251,3 +281,7 @@ def _carried(tool: str, signature: Signature, earlier: MadeCall) -> dict[str, li
         if references := [reference for rank, reference in ranked if rank]:
             carried[name] = references[:_TRIES_AFTER]
     return carried
+
+
+def _field_of(call: MadeCall, scalar: Scalar) -> Label:
+    return Label(scalar.name or "id", f"{call.tool} {scalar.context}")

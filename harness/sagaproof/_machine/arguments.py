@@ -87,8 +87,10 @@ class Arguments:
 
     def are_given(self, tool: str, declared: Any) -> bool:
         """Return whether the user has shown how to call a tool: in a script, or by listing what it needs."""
-        listed, required = self._listed.get(tool, {}), schema_of(declared).get("required", ())
-        return tool in self.seen or (bool(listed) and listed.keys() >= set(required))
+        listed = self._listed.get(tool, {})
+        return tool in self.seen or (
+            bool(listed) and listed.keys() >= set(schema_of(declared).get("required", ()))
+        )
 
     def learn_choices(self, tool: str, signature: Signature, error: str) -> bool:
         """Take the values that an error lists for an argument, as a model would. Return whether it does."""
@@ -216,15 +218,17 @@ def _dates(name: str, schema: ArgumentSchema) -> list[str]:
 
 def _of_type(values: Iterable[Any], json_type: Any, *, converts: bool) -> list[Any]:
     """Return the first values of a type. With `converts`, numeric ids and texts are converted."""
-    found = []
+    found: tuple[Any, ...] = ()
     for value in values:
         if _has_type(value, json_type):
-            found.append(value)
+            found = unique([*found, value])
         elif converts and json_type == "string" and type(value) is int:
-            found.append(str(value))
+            found = unique([*found, str(value)])
         elif converts and json_type in _NUMBERS and isinstance(value, str) and value.isdecimal():
-            found.append(int(value))
-    return list(unique(found)[:VALUES_MAX])
+            found = unique([*found, int(value)])
+        if len(found) == VALUES_MAX:
+            break
+    return list(found)
 
 
 def _has_type(value: Any, json_type: Any) -> bool:

@@ -167,11 +167,11 @@ class _Discovery:
     def _next_to_survey(self) -> tuple[str, Offer | None] | None:
         self._update_declared()
         if not self._plays_model:
-            names = (name for name in self._open_signatures() if (name, None) not in self._surveyed)
-            return next(((name, None) for name in names), None)
+            names = (name for name in self._names() if (name, None) not in self._surveyed)
+            return next(((name, None) for name in names if self._is_open(name)), None)
         # A tool that the user has left out is called only in search of one that is listed.
         is_searching = not all(map(self._is_reachable, self._listed))
-        wanted, called = self._names(), {name for name, _ in self._surveyed}
+        wanted, called = set(self._names()), {name for name, _ in self._surveyed}
         pending = [
             (name, offer)
             for offer in self._routes.offers[:_OFFERS_MAX]
@@ -263,12 +263,11 @@ class _Discovery:
 
     def _open_signatures(self) -> dict[str, Signature]:
         """Return the signatures of the tools for which the machine has to find out what works."""
-        return self._signatures(
-            tool
-            for tool in self._names()
-            if self._is_reachable(tool) and tool not in self._routes.handoffs and tool not in self._deferred
-            if not self._is_shown(tool)
-        )
+        return self._signatures(filter(self._is_open, self._names()))
+
+    def _is_open(self, tool: str) -> bool:
+        is_explained = tool in self._routes.handoffs or tool in self._deferred
+        return self._is_reachable(tool) and not is_explained and not self._is_shown(tool)
 
     def _is_shown(self, tool: str) -> bool:
         """Return whether the user has shown how to call a tool, so that it needs no probe runs."""
@@ -289,7 +288,9 @@ class _Discovery:
         return False if False in says else None
 
     def _is_opaque(self, tool: str) -> bool:
-        is_explained = tool in {*self._prober.callers, *self._routes.handoffs, *self._deferred}
+        is_explained = any(
+            tool in group for group in (self._prober.callers, self._routes.handoffs, self._deferred)
+        )
         return self._prober.has_called(tool) and not is_explained and self._is_write(tool) is None
 
     def _why_write(self, tool: str) -> str:

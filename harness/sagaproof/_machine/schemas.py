@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+import sys
+import warnings
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, nullcontext
 from typing import Any, Final
 
 from hypothesis import HealthCheck, Phase, find, settings
@@ -107,10 +110,11 @@ class ArgumentSchema:
         try:
             strategy = from_schema(_for_generator(self._whole), custom_formats=_FORMATS, allow_x00=False)
             strategy = strategy.filter(self.accepts)
-            try:
-                return strategy, find(strategy, bool, settings=how)
-            except NoSuchExample:  # all valid values are empty
-                return strategy, find(strategy, lambda _: True, settings=how)
+            with _outside_of_the_test():
+                try:
+                    return strategy, find(strategy, bool, settings=how)
+                except NoSuchExample:  # all valid values are empty
+                    return strategy, find(strategy, lambda _: True, settings=how)
         except Exception as error:
             is_empty = isinstance(error, NoSuchExample | Unsatisfiable)
             why = "no valid value was found" if is_empty else str(error).partition("\n")[0][:200]
@@ -119,6 +123,19 @@ class ArgumentSchema:
                 advice="Recursive and remote references are not supported. List values on the machine: "
                 f"tools = {{{tool!r}: {{{argument!r}: [...]}}, ...}}.",
             ) from error
+
+
+@contextmanager
+def _outside_of_the_test() -> Iterator[None]:
+    """Keep Hypothesis from taking a `find` for the user's test.
+
+    It would have pytest format a traceback for each value that it finds, which takes longer than the search,
+    and warn that the seed does not apply. A release without that private variable only costs this time.
+    """
+    item: Any = getattr(sys.modules.get("hypothesis.internal.escalation"), "current_pytest_item", None)
+    with item.with_value(None) if hasattr(item, "with_value") else nullcontext(), warnings.catch_warnings():
+        warnings.filterwarnings("ignore", "The --hypothesis-seed")
+        yield
 
 
 def _unwrapped(schema: Mapping[str, Any], tool_schema: Mapping[str, Any]) -> Mapping[str, Any]:
