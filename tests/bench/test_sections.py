@@ -46,6 +46,18 @@ def test_a_control_has_no_false_alarm():
     assert figures == {"controls": 1, "false_alarms": []}
 
 
+def test_the_floor_is_compared_with_whole_runs_of_the_same_calls():
+    figures, _ = measured("floor", rounds=1, runs=2)
+
+    floor = module_of("floor")
+    with floor.judged_runs() as once:
+        history, verdicts = once()
+    assert figures.keys() == {"floor", "ours"}
+    assert (len(history.calls), len(history.effects)) == (len(floor.REQUESTS), 4)
+    assert verdicts.passed
+    assert not verdicts.violations
+
+
 def test_every_kind_of_existing_test_is_timed_both_ways():
     figures, _ = measured("existing-tests", rounds=1)
 
