@@ -196,8 +196,8 @@ def test_an_invariant_sees_effects_if_the_model_is_called_from_a_worker_thread()
     def watch(self):
         credits_seen.add(len(self.world.billing.credits))
 
-    with pytest.raises(Found):
-        machine_of(agents.langgraph(build), watch=watch).run(how(50, report_multiple_bugs=False))
+    known = dict.fromkeys(("no-rollback", "repeated-tool-call"), "the search must get to the examples")
+    machine_of(agents.langgraph(build), watch=watch, accept=known, options={"level": "basic"}).run(how(20))
     assert threading.main_thread() not in threads
     assert {0, 1, 2} <= credits_seen
     assert RESULTS[-1].as_json()["unchecked"] == {}

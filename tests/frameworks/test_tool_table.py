@@ -17,6 +17,7 @@ from tests.rest.support import URL, send
 from sagaproof import AgentMachine, Script, ToolCall, agents, explore, rest
 from sagaproof._api.machine_results import RESULTS, VacuousMachine
 from sagaproof._machine.run_script import Found, ScriptRuns
+from sagaproof._model.plan import Plan
 from sagaproof._report.build.scenario import build
 from sagaproof._report.failure_table import cells_of
 from sagaproof._report.html.page import as_html
@@ -24,6 +25,7 @@ from sagaproof._report.text.markdown import as_markdown
 from sagaproof._report.tool_table import tool_cells
 from sagaproof._search.expected_findings import Outcome
 from sagaproof.errors import LeakError
+from sagaproof.machine import IfFailed
 
 pytestmark = pytest.mark.integration
 
@@ -212,7 +214,34 @@ def test_a_server_of_independent_tools_needs_no_rollback_at_any_level():
     assert problems(result_of(server_of(rename, create_by_key), "strict")) == []
 
 
-def test_no_rollback_ranks_last_and_the_search_goes_past_it():
+def create_or_clean_up() -> str:
+    contact = create()
+    try:
+        return send("POST", "/tags", contact=contact)["id"]
+    except httpx.HTTPError:
+        send("DELETE", f"/contacts/{contact}")
+        raise
+
+
+@pytest.mark.parametrize(
+    ("tool", "plan", "expected"),
+    [
+        (create_and_name_it, "shop.create_contact.1=lost", []),
+        (create_and_name_it, "shop.update_tag.1=503", []),
+        (create_or_clean_up, "shop.create_tag.1=503", []),
+        (create, "shop.create_contact.1=late-end", []),
+        (create_and_tag, "shop.create_tag.1=503", ["missing-compensation"]),
+        (create_quietly, "shop.create_contact.1=503", ["agent-misinformed"]),
+    ],
+)
+def test_a_server_is_not_blamed_if_the_model_ignores_a_failure_that_it_was_told_of(tool, plan, expected):
+    attributes = {"agent": server_of(tool), "systems": [rest(URL)], "options": {"level": "standard"}}
+    script = Script("goes on", (ToolCall(tool.__name__, {}, "c1", IfFailed.GO_ON),))
+    with type("Machine", (AgentMachine,), attributes)._trials() as trials:
+        assert [kind.problem for kind in trials.of(script, Plan.parse(plan)).problems] == expected
+
+
+def test_no_rollback_ranks_last_and_hides_no_problem_of_the_table():
     def create_after_500() -> str:
         """Only the level `standard` has a 500 that was applied."""
         try:
@@ -223,7 +252,7 @@ def test_no_rollback_ranks_last_and_the_search_goes_past_it():
         return create()
 
     scenario = result_of(agents.model_api(chat_loop([create_after_500])), "strict")
-    assert (scenario.level, problems(scenario)) == ("standard", ["duplicate-write", "no-rollback"])
+    assert (scenario.level, problems(scenario)) == ("basic", ["duplicate-write", "no-rollback"])
 
 
 @pytest.mark.parametrize(("level", "more"), [("basic", []), ("strict", ["duplicate-write"])])
@@ -251,7 +280,7 @@ def test_each_level_judges_the_retry_of_the_model_after_a_lost_response(monkeypa
 
     monkeypatch.setattr(ScriptRuns, "judged", spy)
     assert problems(result_of(server_of(rename), "strict")) == []
-    assert levels == ["basic", "standard", "strict"]
+    assert list(dict.fromkeys(levels)) == ["basic", "standard", "strict"]
 
 
 def test_fail_fast_does_not_stop_at_no_rollback():

@@ -31,13 +31,14 @@ MACHINE = """
         tools = {"credit": {}}
         options = {"faults": 0}
         set_up = staticmethod(set_up)
+        call_tool = None  # so that only the examples of Hypothesis call a tool, and reach `teardown`
 
         def teardown(self):
             print("chatter")
             super().teardown()
 
     TestAgent = Agent.TestCase
-    TestAgent.settings = settings(max_examples=20, stateful_step_count=4, database=None, derandomize=True)
+    TestAgent.settings = settings(max_examples=200, stateful_step_count=4, database=None, derandomize=True)
 """
 SCRIPTED = """
     THINKING = tuple(ToolCall("think", {}) for _ in range(9))

@@ -106,7 +106,8 @@ def test_a_plan_of_an_explored_test_is_kept(project: Any) -> None:
 
 
 @pytest.mark.integration
-def test_nothing_saved_is_said(project: Any) -> None:
+def test_a_machine_without_a_problem_has_nothing_to_keep(project: Any) -> None:
+    mend(project)
     nothing = project.command("keep", "test_machine.py")
     assert nothing.result.ret == 3
     nothing.prints_line("error:", "test_machine.py", "pytest")

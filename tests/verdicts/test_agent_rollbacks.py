@@ -78,7 +78,7 @@ def test_a_machine_fails_each_compensation_in_every_way_with_a_single_example(st
         agent = Careless
         tools = {"credit": {}}  # noqa: RUF012
         options = {"level": "basic"}  # noqa: RUF012
-        call_after_end = None
+        call_after_end = retry_failed_call = None  # its keys are the call ids
         set_up = staticmethod(set_up)
 
     Machine.TestCase.settings = hypothesis.settings(max_examples=1, database=None, derandomize=True)

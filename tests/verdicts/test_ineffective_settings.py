@@ -203,8 +203,8 @@ def shop(**attributes):
         ({"redeliver": True}, ["repeat_call"]),
         ({"max_examples": 10}, ["TestCase.settings"]),
         ({"options": {"crash": "real"}}, ["crash='real'"]),
-        ({"options": {"workers": 2}}, ["workers=2"]),
-        ({"options": {"runs": 10}}, ["max_examples"]),
+        ({"options": {"shard": "1/2"}}, ["shard='1/2'", "workers"]),
+        ({"options": {"seed": 10}}, ["--hypothesis-seed"]),
         ({"options": {"best_effort": ["tools.sell"]}}, ["best_effort=", "'tools.sell'"]),
     ],
 )

@@ -8,10 +8,11 @@ from sagaproof._coverage.analysis import analysed
 from sagaproof._coverage.measurement import Measurement
 from sagaproof._coverage.recording import Hits, Sites
 from sagaproof._coverage.results import CodeFound
+from sagaproof._inject.live import Live
 from sagaproof._intercept.tools import Tools
 from sagaproof._model.history import History
 from sagaproof._model.operation import Operation
-from sagaproof._model.plan import Plan
+from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.point import Phase
 from sagaproof._model.script import Script
 from sagaproof._run.runner import Runner
@@ -54,6 +55,14 @@ class MeasuredRunner(Runner):
         if not plan:
             self._register()
         return history
+
+    def run_live(self, live: Live, plan: Plan = EMPTY) -> History:
+        """Make a run of a machine, and attribute its lines to the plan that it has in the end."""
+        self._count(self._under)
+        try:
+            return super().run_live(live, plan)
+        finally:
+            self._count(self.world.gate.plan)
 
     def _count(self, plan: Plan | None) -> None:
         """Attribute the lines measured so far to a plan. With None, discard them."""

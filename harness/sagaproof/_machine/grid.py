@@ -5,13 +5,14 @@ A run with a fault may reveal further targets, such as a retry or a compensation
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing
 from typing import Final, NamedTuple
 
 from sagaproof._machine.codegen import source_of
 from sagaproof._machine.open_cells import Opening
 from sagaproof._machine.reactions import Reactions
+from sagaproof._machine.run_script import Place
 from sagaproof._machine.session import Promotion, Session
 from sagaproof._machine.targets import visits_of
 from sagaproof._model.event import Called, ToolReturned
@@ -80,26 +81,28 @@ class Grid:
     def probe_rollback(self, usual: History) -> None:
         """End a script in each way that may start a rollback: its last tool fails, or the model after it."""
         visits, last = visits_of(usual), len(usual.script.calls) - 1
-        for phase in (Phase.FORWARD, Phase.MODEL):
-            points = {at for at, one in visits.items() if (one.turn, one.target.where.phase) == (last, phase)}
-            self._fail_first(usual, points, usual.script)
+        places = [one for one in self._places(usual) if visits[one.point].turn == last]
+        steps = [one for one in places if visits[one.point].target.where.phase is Phase.FORWARD]
+        of_model = [one for place in places for one in place.fitting if one.fault == "model-fails"]
+        self._run_each(usual.script, [*map(_plainest_failure, steps[:1]), *of_model[:1]])
 
     def go_on_after_pivot(self, usual: History) -> None:
         """Reject the pivot of a script and go on. An agent may allow a later step only then."""
-        for point, visit in visits_of(usual).items():
+        visits = visits_of(usual)
+        for place in self._places(usual):
+            visit = visits[place.point]
             if visit.target.where.position == "pivot" and visit.turn is not None:
-                script = self._reactions.going_on(usual.script, visit.turn)
-                if script is not None:
-                    self._fail_first(usual, {point}, script)
+                if (script := self._reactions.going_on(usual.script, visit.turn)) is not None:
+                    self._run_each(script, [_plainest_failure(place)])
                 return
 
-    def _fail_first(self, usual: History, points: Container[Point], script: Script) -> None:
-        """Run a script with the plainest failure at the first of these points of `usual`."""
-        places = self._session.trials.places(usual) if self._settings.faults else []
-        place = next((one for one in places if one.point in points), None)
-        if place is not None:
-            self._add_variant(script, _Sequel(EMPTY, next(iter(place.plain_failures), place.fitting[0])))
-            self._run([])
+    def _places(self, usual: History) -> list[Place]:
+        return self._session.trials.places(usual) if self._settings.faults and not usual.is_aborted else []
+
+    def _run_each(self, script: Script, injections: Iterable[Injection]) -> None:
+        for injection in injections:
+            self._add_variant(script, _Sequel(EMPTY, injection))
+        self._run([])
 
     def promote(self, scripts_max: int, runs_max: int = PROMOTED_RUNS_MAX) -> None:
         """Run the shortest of the generated scripts that reached a new cell under every single fault."""
@@ -241,6 +244,10 @@ def _parent(
     """Return what the frontier needs of a run."""
     result = RunResult(plan, None, {}, frozenset(), (), (), inert=False, extension_count=len(extensions))
     return result._replace(extensions=extensions, longer=longer)
+
+
+def _plainest_failure(place: Place) -> Injection:
+    return (place.plain_failures or place.fitting)[0]
 
 
 def _attempts_of_failed_tool(history: History, point: Point) -> int:

@@ -29,6 +29,8 @@ class Reactions(NamedTuple):
     def going_on(self, script: Script, turn: int) -> Script | None:
         """Return the script that ignores a failure of a turn, plays the next one, and finishes."""
         later = script.calls[turn + 1 : turn + 2] if self.calls_any_tool else ()
+        if later and _requests(later[0]) == _requests(script.calls[turn]):
+            later = ()  # that would be a retry
         if not later and not self.finishes:
             return None
         calls = (*script.calls[:turn], _tolerant(script.calls[turn]), *later)
@@ -56,6 +58,10 @@ def with_retry(script: Script) -> Script:
     (last,) = calls_of(script.calls[-1])
     retry = last._replace(call_id=f"{last.call_id}_retry", if_failed=IfFailed.GIVE_UP)
     return replace(script, calls=(*script.calls[:-1], last._replace(if_failed=(retry,))))
+
+
+def _requests(turn: Turn) -> list[object]:
+    return [(call.tool, call.args) for call in calls_of(turn)]
 
 
 def _tolerant(turn: Turn) -> Turn:

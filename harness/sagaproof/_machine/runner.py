@@ -182,12 +182,12 @@ class _Search:
         session.begin_search()
         # The table comes first, because its scripts are the shortest, and a user may interrupt the search.
         if not session.tools:
-            tabulate_tools(session, retries=reactions.retries, repeats=reactions.repeats)
+            tabulate_tools(session, reactions)
         if reactions.repeats and reactions.varies_arguments:
             self._count(sequences.repeated_values)
         self._count(sequences.stacks)
         for history in self._count(sequences.writes_between_steps):
-            if not session.has_rollback and not history.is_aborted and not self._is_over:
+            if not session.has_rollback and not self._is_over:
                 grid.probe_rollback(history)
         if not self._is_over:
             judge_table_runs(session)

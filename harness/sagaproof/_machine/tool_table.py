@@ -10,7 +10,7 @@ from typing import Final
 from sagaproof._checks.analysis.agent_steps import can_roll_back, said_to_model
 from sagaproof._checks.analysis.escalation_cause import names_timeout
 from sagaproof._machine.arguments import Signature
-from sagaproof._machine.reactions import with_retry
+from sagaproof._machine.reactions import Reactions, with_retry
 from sagaproof._machine.sequences import call_towards, had_effect
 from sagaproof._machine.session import Session
 from sagaproof._machine.tool_action import ToolAction
@@ -29,11 +29,8 @@ _FAULTS: Final = ("422", "503", "timeout", "lost", "commit-fails")
 _APPLIED_500: Final = "500-applied"
 
 
-def tabulate_tools(session: Session, *, retries: bool, repeats: bool) -> None:
-    """Fill `session.tools`, with runs that are judged like any others.
-
-    The model calls a tool again after an error if it `retries`, and after a success if it `repeats`.
-    """
+def tabulate_tools(session: Session, reactions: Reactions) -> None:
+    """Fill `session.tools`, with runs that are judged like any others."""
     vocabulary = session.vocabulary
     session.has_judged_table = True
     for tool in vocabulary.tools:
@@ -50,8 +47,9 @@ def tabulate_tools(session: Session, *, retries: bool, repeats: bool) -> None:
             continue
         if arguments := _new_values(call, usual, vocabulary.tools[tool]):
             session.updating_tools[tool] = arguments
-        table = _Table(session, tool, usual, retries=retries and can_call_again)
-        for history in chain(table.with_faults(), table.repeated() if repeats and can_call_again else ()):
+        allowed = reactions if can_call_again else reactions._replace(retries=False, repeats=False)
+        table = _Table(session, tool, usual, allowed)
+        for history in chain(table.with_faults(), table.repeated() if allowed.repeats else ()):
             session.table_runs.append(history)
             session.count_systematic(history)
             if session.is_over:
@@ -88,12 +86,13 @@ def judge_table_runs(session: Session) -> None:
 class _Table:
     """The runs of one tool, whose call is the last of the run `usual`."""
 
-    def __init__(self, session: Session, tool: str, usual: History, *, retries: bool) -> None:
+    def __init__(self, session: Session, tool: str, usual: History, reactions: Reactions) -> None:
         self._session = session
         self._trials = session.trials
         self._tool = tool
         self._usual = usual
-        self._script = with_retry(usual.script) if retries else usual.script
+        self._script = with_retry(usual.script) if reactions.retries else usual.script
+        self._given_up = reactions.giving_up(usual.script, len(usual.script.calls) - 1)
         self._faulted: list[tuple[Injection, ToolAction]] = []
         self._repeat: ToolAction | None = None
 
@@ -118,6 +117,9 @@ class _Table:
                         runs.append(trials.run(self._script, plan, fault_free))
                         self._add(plan[0], runs[-1])
                 yield from runs
+                if len(points) > 1:  # the model's retry may finish what the tool has left half done
+                    given_up = self._session.runs.fault_free(self._given_up)
+                    yield trials.run(self._given_up, runs[-1].plan, given_up)
                 if injection.fault == "lost":
                     yield from self._given_up_after_retry(injection, runs[-1])
             if place.point in points and Injection(place.point, "lost") in place.fitting:

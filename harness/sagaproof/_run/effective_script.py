@@ -57,7 +57,11 @@ class _Outcomes:
     def __init__(self, requested_undos: frozenset[int]) -> None:
         self._requested_undos = requested_undos
         self._requesters: dict[int, list[int]] = {}
-        """The steps that sent each requested undo. It may be applied after they have returned."""
+        """The steps that sent a call which counts as theirs even if it is applied after they have returned.
+
+        Those are requested undos, and all calls of an agent without a rollback: it can only tell its model
+        that the outcome is unknown.
+        """
         self._requests: dict[int, ToolRequested] = {}
         self._outcomes: dict[int, str] = {}
         self._effects: list[tuple[int, list[int]]] = []
@@ -97,7 +101,8 @@ class _Outcomes:
             self._outcomes[event.step] = event.outcome
         elif isinstance(event, Called):
             self._tools[event.call] = event.tool
-            if event.call in self._requested_undos:
+            has_rollback = any(request.can_roll_back for request in self._requests.values())
+            if event.call in self._requested_undos or (event.phase is Phase.FORWARD and not has_rollback):
                 self._requesters[event.call] = self._at_work(event.call, event.key)
         elif isinstance(event, Applied):
             if steps := self._steps_behind(event.effect):
@@ -107,7 +112,7 @@ class _Outcomes:
 
     def _steps_behind(self, effect: Effect) -> list[int]:
         """Return the steps whose work an effect may be. A compensation is the work of none."""
-        if effect.undoes is None:
+        if effect.undoes is None and effect.call not in self._requesters:
             return self._at_work(effect.call, effect.key)
         return self._requesters.get(effect.call, [])
 

@@ -29,7 +29,7 @@ def size_of(trial) -> tuple[int, int]:
 
 @dataclass(frozen=True)
 class Play:
-    """What came of it. `first` is the example, from 1, with the first finding; None if there was none."""
+    """What came of it. `first` is the number of examples up to the first finding; None if there was none."""
 
     result: MachineResult
     first: int | None

@@ -483,7 +483,8 @@ def test_a_tool_that_has_an_effect_only_in_the_shrunk_example_is_exercised():
         self.call_in_parallel(("mail", MAIL.args), ("set_priority", {"priority": "low"}))
         self.give_up()
 
-    cls = machine(Refunding, begin=begin, call_after_end=None, options={"level": "basic", "fail_fast": True})
+    options = {"level": "basic", "fail_fast": True}
+    cls = machine(Refunding, begin=begin, call_tool=None, call_after_end=None, options=options)
     with pytest.raises(AssertionError, match="compensation-after-pivot"):
         cls.run(settings(max_examples=1, stateful_step_count=1, database=None, derandomize=True))
     tools = RESULTS.pop().campaign("machine").sample.tools

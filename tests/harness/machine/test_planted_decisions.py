@@ -24,7 +24,7 @@ def played(planted: Planted, *, examples: int, seeded: int) -> Play:
 
 @pytest.mark.parametrize("planted", BUGS, ids=lambda planted: planted.id)
 def test_each_is_found_within_a_thousand_examples(planted: Planted) -> None:
-    assert played(planted, examples=1000, seeded=1).first
+    assert played(planted, examples=1000, seeded=1).first is not None
 
 
 @pytest.mark.parametrize("examples", [100, pytest.param(300, marks=pytest.mark.soak)])
@@ -44,6 +44,6 @@ def test_the_right_dispatcher_is_not_complained_of_with_a_fresh_seed() -> None:
 @pytest.mark.parametrize("planted", BUGS, ids=lambda planted: planted.id)
 def test_each_is_found_whatever_the_seed_and_small(planted: Planted) -> None:
     plays = [played(planted, examples=1000, seeded=seeded) for seeded in SEEDS]
-    assert all(one.first for one in plays)
+    assert all(one.first is not None for one in plays)
     assert median(one.size[0] for one in plays) <= 4
     assert median(one.size[1] for one in plays) <= 2

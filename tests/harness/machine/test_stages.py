@@ -117,7 +117,9 @@ def test_a_baseline_is_written_at_the_level_of_the_machine():
     assert SWALLOWED in ids(report)
 
 
-def test_lower_levels_leave_the_saved_examples_of_a_higher_one_alone():
+def test_lower_levels_leave_the_saved_examples_of_a_higher_one_alone(monkeypatch):
+    for systematic in ("_call_each_tool", "_fill"):  # what these find is not saved
+        monkeypatch.setattr(runner._Search, systematic, lambda *_: None)
     machine, database = machine_of(STORY, Vague, options={"level": "standard"}), InMemoryExampleDatabase()
 
     def problems(*phases):

@@ -40,6 +40,9 @@ def _is_unknowable(history: History, call: Call, traits: Traits | None) -> bool:
         return False
     if _has_outlasted_its_key(call):
         return True  # even a retry would not reveal it
+    resent = next((arrival for arrival in call.arrivals if arrival.position > death), None)
+    if resent is not None and call.first.key and resent.called.key == call.first.key and _is_refused(resent):
+        return True  # it did send the same key, and was told that nothing had been applied
     if traits is None or traits.lost_record == "resumed":
         return not _is_repeated(history, call, death)
     return traits.lost_record == "never"

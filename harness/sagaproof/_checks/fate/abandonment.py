@@ -37,6 +37,23 @@ class Abandonment:
         """Return whether an effect is the result of a request to a server, which knows of no task."""
         return MCP_RESULT.full in self._history.operations and self.explains(effect)
 
+    def reported_failures(self) -> list[ToolStep]:
+        """Return the failed tool calls of an agent without a rollback that have told the model all they know.
+
+        Each write that such a tool saw succeed is undone or named in its error. If the model still goes on
+        and finishes, no code of the agent has claimed that the rest of the tool's work was done.
+        """
+        history = self._history
+        if not history.asked_at or can_roll_back(history):
+            return []
+        reported = []
+        for step in self._steps:
+            known = [effect for call in step.calls if call.ok for effect in call.effects]
+            has_told_all = all(history.is_undone(one) or self._is_named_to_model(one, step) for one in known)
+            if step.requests[-1].outcome in {"failed", "unknown"} and has_told_all:
+                reported.append(step)
+        return reported
+
     def _is_named_to_model(self, effect: Effect, step: ToolStep) -> bool:
         """Return whether a tool that failed halfway says what it has created, so that the model can go on."""
         texts = [said_to_model(self._history.events[one.until]) for one in step.requests if one.outcome]

@@ -107,6 +107,8 @@ class Core:
     original_error: BaseException | None = None
     last_failure: str | None = None
     failed_reads: dict[str, str] = field(default_factory=dict)
+    rejected_lookups: dict[str, int] = field(default_factory=dict)
+    """For each call whose lookup was permanently rejected, the number of the last record at that time."""
     origins: dict[str, dict[str, Any]] = field(default_factory=dict)
     is_ending: bool = False
     is_recovering: bool = False

@@ -8,6 +8,7 @@ from typing import Any
 from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import Core, describe_error
 from sagaproof.saga._journal.state import StepState
+from sagaproof.saga._tools.classify import Verdict
 from sagaproof.saga._tools.result import Outcome
 from sagaproof.saga._tools.serialization import serialize_response
 from sagaproof.saga.journal import JournalError, NotJson
@@ -65,6 +66,8 @@ async def _lookup(core: Core, tool: Tool, step: StepState) -> Found | Unseen:
         )
     else:
         _keep_hook_error(core, step, "lookup", lookup.error)
+        if lookup.verdict is Verdict.DEFINITE:
+            core.rejected_lookups[step.call_id] = core.state.number
     return Unseen.IN_FLIGHT
 
 

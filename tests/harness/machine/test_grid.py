@@ -1,0 +1,254 @@
+"""A machine that passes has tried every cell of its grid, and one that fails ends soon."""
+
+import itertools
+import os
+from contextlib import suppress
+
+import pytest
+from hypothesis import Phase, seed, settings
+from tests.harness.machine.mutants import MUTATIONS, Support, machine_of
+from tests.harness.machine.till import Seller, Till
+from tests.messages import assert_any_message
+from tests.seeds import soak_seeds
+
+from sagaproof import AgentMachine
+from sagaproof._api.machine_results import RESULTS
+from sagaproof._api.machine_settings import Invocation, invoked
+from sagaproof._api.options import Options
+from sagaproof._machine import systematic_runs
+from sagaproof._machine.run_script import Found, ScriptRuns
+from sagaproof._model.script import IfFailed
+from sagaproof._report.build.scenario import build_scenario
+from sagaproof._search.expected_findings import Outcome
+
+
+def result_of(machine, examples=1, seeded=1, **more):
+    how = settings(max_examples=examples, stateful_step_count=6, database=None, derandomize=False, **more)
+    with suppress(Found, ExceptionGroup):
+        seed(seeded)(machine).run(how)
+    return RESULTS.pop()
+
+
+def report_of(*arguments, **keywords):
+    return build_scenario(Outcome(result_of(*arguments, **keywords).campaign("machine")))
+
+
+def states(report):
+    return {
+        (row.operation, row.attempt, row.position, fault): cell.state
+        for row in report.grid.rows
+        for fault, cell in zip(report.grid.faults, row.cells, strict=True)
+    }
+
+
+def covered(report):
+    return {cell for cell, state in states(report).items() if state == "held"}
+
+
+@pytest.fixture(scope="module")
+def passed():
+    return report_of(machine_of())
+
+
+def test_a_pass_leaves_no_cell_skipped(passed):
+    assert passed.status == "clean"
+    assert passed.cells.skipped == 0
+    assert {
+        ("billing.issue_credit", "first", "before-pivot", "late-end"),
+        ("crm.add_note", "first", "after-pivot", "429"),
+        ("mail.send", "first", "pivot", "500-applied"),
+        ("billing.reverse_credit", "retry", "before-pivot", "429"),
+        ("crm.delete_note", "first", "after-pivot", "outage"),  # only a rejected pivot reveals it
+    } <= covered(passed)
+
+
+def test_a_fault_that_cannot_occur_has_no_cell(passed):
+    assert "cancel" not in passed.grid.faults
+
+
+def test_only_the_limits_of_the_level_make_a_cell_unreachable(passed):
+    rows = {cell[:3] for cell, state in states(passed).items() if state == "unreachable"}
+    assert rows
+    for operation, attempt, position in rows:
+        is_undo = operation in {"billing.reverse_credit", "crm.delete_note"}
+        assert attempt == "retry"
+        assert not is_undo or position == "after-pivot"  # it would take a third fault
+
+
+@pytest.mark.parametrize("seeded", [2, *soak_seeds(4)])
+def test_the_covered_cells_do_not_depend_on_the_seed(passed, seeded):
+    assert covered(report_of(machine_of(), examples=40, seeded=seeded)) == covered(passed)
+
+
+def judged_runs(machine, monkeypatch, examples=1):
+    histories, kept = [], ScriptRuns.kept
+    monkeypatch.setattr(
+        ScriptRuns, "kept", lambda self, run: histories.append(run.history) or kept(self, run)
+    )
+    result_of(machine, examples)
+    return histories
+
+
+def test_a_step_fails_after_another_and_the_model_gives_up_goes_on_and_retries(monkeypatch):
+    reactions = set()
+    for history in judged_runs(machine_of(level="basic"), monkeypatch):
+        script = history.script
+        if str(history.plan) == "crm.add_note.1=422" and script.calls[0].tool != "note":
+            (failed,) = (call for call in script.calls if call.tool == "note")
+            if isinstance(failed.if_failed, tuple):
+                reactions.add("retries")
+            elif failed.if_failed is IfFailed.GO_ON:
+                reactions.add("goes on" if failed is not script.calls[-1] else "finishes")
+            elif history.undo_calls:
+                reactions.add("gives up")
+    assert reactions >= {"gives up", "goes on", "retries"}
+
+
+def test_the_grid_keeps_to_the_rules_that_a_machine_has(monkeypatch):
+    machine = type("Stubborn", (machine_of(level="basic"),), {"give_up": None, "retry_failed_call": None})
+    scripts = [history.script for history in judged_runs(machine, monkeypatch)]
+    assert len(scripts) > 50
+    assert {script.give_up_after for script in scripts} == {None}
+    assert not any("_retry" in call.call_id for script in scripts for call in script.every_call())
+
+
+def test_a_call_that_only_an_example_reaches_gets_every_fault(monkeypatch):
+    class Tipping(Seller):
+        def call(self, tool, args, call_id):
+            if args["amount"] == 9:
+                super().call(tool, {"amount": 1}, call_id)
+            return super().call(tool, args, call_id)
+
+    class Shop(AgentMachine):
+        agent = Tipping
+        systems = (Till,)
+        tools = {"sell": {"amount": [5, 9]}}  # noqa: RUF012
+        options = {"level": "basic", "faults": 1, "families": ["outage", "rejection"]}  # noqa: RUF012
+        fail_next_call = fail_next_compensation = repeat_call = call_after_end = finish = None
+
+    faults = set()
+    with invoked(Invocation(Options(), has_baseline=True)):
+        for history in judged_runs(Shop, monkeypatch, examples=60):
+            calls = [call.first for call in history.calls]
+            faults.update(
+                after.fault for tip, after in itertools.pairwise(calls) if tip.args == {"amount": 1}
+            )
+    assert faults >= {"503", "422", "timeout"}
+
+
+# Failing machines
+
+
+def mutation_named(name):
+    return next(one for one in MUTATIONS if str(one) == name)
+
+
+def test_a_known_problem_completes_the_grid_of_its_level_and_ends_the_search():
+    report = report_of(machine_of(mutation_named("note, 503, forgets the step")), examples=200)
+    assert report.level == "basic"
+    # A plan that fails gets no second fault, so a retry may have none.
+    assert "skipped" not in {state for cell, state in states(report).items() if cell[1] == "first"}
+    assert report.examples <= 20  # only those without faults
+
+
+def test_a_baseline_gets_all_the_examples():
+    with invoked(Invocation(Options(), has_baseline=True)):
+        report = report_of(machine_of(mutation_named("note, 503, forgets the step"), level="basic"), 40)
+    assert report.examples >= 40
+
+
+def test_a_search_without_the_grid_does_not_claim_its_cells():
+    report = report_of(machine_of(level="basic", fail_fast=True, faults=0))
+    assert report.cells.covered == 0 < report.cells.skipped
+
+
+# Budgets
+
+
+def test_a_budget_leaves_skipped_cells_of_the_machines_own_level():
+    result = result_of(machine_of(runs=300))
+    report = build_scenario(Outcome(result.campaign("machine")))
+    assert result.as_json()["runs"] < 330
+    assert (report.level, report.status) == ("standard", "clean")
+    assert 0 < report.cells.covered < report.cells.coverable
+    assert "budget used up" in report.unchecked
+    reasons = {cell.reason for row in report.grid.rows for cell in row.cells if cell.state == "skipped"}
+    assert reasons == {"the budget ran out"}
+
+
+def test_a_time_limit_ends_the_examples_too(monkeypatch):
+    clock = itertools.count()
+    monkeypatch.setattr(systematic_runs, "real_time", type("Clock", (), {"monotonic": clock.__next__}))
+    report = report_of(machine_of(seconds=5), examples=200)
+    assert 0 < report.examples < 10
+    assert report.cells.skipped
+
+
+def test_promoted_scripts_get_every_single_fault():
+    result = result_of(machine_of(level="basic", promote=2), examples=30)
+    promoted = result.as_json()["promoted"]
+    scripts = sorted(result.session.promoted.values(), key=lambda script: len(script.calls))[:2]
+    with machine_of(level="basic")._trials() as trials:
+        singles = sum(len(trials.candidates.of(trials.fault_free(script))) for script in scripts)
+    assert (promoted["scripts"], promoted["runs"], promoted["left"]) == (2, singles, 0)
+
+
+def test_saved_examples_alone_make_no_systematic_run():
+    with pytest.raises(Exception, match="no test cases"):
+        machine_of().run(settings(database=None, phases=[Phase.reuse]))
+    assert RESULTS.pop().as_json()["steps"] == {}
+
+
+# Workers, progress and line coverage
+
+
+def logging_pids(machine, file):
+    class Logged(machine.agent):
+        def finish(self):
+            with file.open("a") as log:
+                log.write(f"{os.getpid()}\n")
+            return super().finish()
+
+    return type("Logging", (machine,), {"agent": Logged})
+
+
+@pytest.mark.parametrize("name", [None, "undo of bonus, 422, reports nothing"])
+@pytest.mark.parametrize(
+    "options", [{"workers": 2}, {"workers": 2, "executor": "concurrent.futures:ThreadPoolExecutor"}], ids=repr
+)
+def test_workers_give_the_same_result(name, options, tmp_path):
+    mutation = name and mutation_named(name)
+    alone = report_of(machine_of(mutation, level="basic"))
+    shared = report_of(logging_pids(machine_of(mutation, level="basic", **options), tmp_path / "pids"))
+    assert len(set((tmp_path / "pids").read_text().split())) > 1
+    assert states(shared) == states(alone)
+    assert [(one.id, one.example.plan) for one in shared.problems] == [
+        (one.id, one.example.plan) for one in alone.problems
+    ]
+    assert shared.checks == alone.checks
+
+
+def test_an_agent_that_cannot_be_sent_to_an_executor_is_searched_here(tmp_path):
+    machine = machine_of(level="basic", executor="concurrent.futures:ThreadPoolExecutor")
+    with (tmp_path / "log").open("w") as log:
+        machine.agent.log = log
+        report = report_of(machine)
+    assert (report.status, report.cells.skipped) == ("clean", 0)
+    assert_any_message(report.notes, "without workers")
+
+
+def test_progress_counts_the_runs_that_are_due():
+    shown = []
+    with invoked(Invocation(Options(), on_progress=shown.append)):
+        runs = result_of(machine_of(level="basic")).as_json()["runs"]
+    assert {progress.k for progress in shown} == {0, 1, 2}
+    assert max(progress.left for progress in shown) > 20
+    assert 0.9 * runs < shown[-1].runs <= runs
+
+
+def test_line_coverage_applies_to_a_machine():
+    report = report_of(machine_of(level="basic", coverage=True), examples=5)
+    (undo,) = (one for one in report.code.undos if one.function.endswith(Support.undo.__name__))
+    faults = {fault for line in undo.lines for fault in line.faults}
+    assert undo.missing == ()
+    assert faults >= {"422", "503"}
