@@ -3,6 +3,7 @@
 import hashlib
 import itertools
 import json
+import os
 import time
 from typing import NamedTuple
 
@@ -163,6 +164,18 @@ def machine_of(mutation=None, **options):
         "set_up": staticmethod(set_up),
     }
     return type("SupportMachine", (AgentMachine,), attributes)
+
+
+def logging_pids(machine, file):
+    """Return a machine whose agent writes down the processes in which it runs."""
+
+    class Logged(machine.agent):
+        def finish(self):
+            with file.open("a") as log:
+                log.write(f"{os.getpid()}\n")
+            return super().finish()
+
+    return type("Logging", (machine,), {"agent": Logged})
 
 
 def fitting_scripts():

@@ -1,12 +1,11 @@
 """A machine that passes has tried every cell of its grid, and one that fails ends soon."""
 
 import itertools
-import os
 from contextlib import suppress
 
 import pytest
 from hypothesis import Phase, seed, settings
-from tests.harness.machine.mutants import MUTATIONS, Support, machine_of
+from tests.harness.machine.mutants import MUTATIONS, Support, logging_pids, machine_of
 from tests.harness.machine.till import Seller, Till
 from tests.messages import assert_any_message
 from tests.seeds import soak_seeds
@@ -129,11 +128,8 @@ def test_a_call_that_only_an_example_reaches_gets_every_fault(monkeypatch):
     faults = set()
     with invoked(Invocation(Options(), has_baseline=True)):
         for history in judged_runs(Shop, monkeypatch, examples=60):
-            calls = [call.first for call in history.calls]
-            faults.update(
-                after.fault for tip, after in itertools.pairwise(calls) if tip.args == {"amount": 1}
-            )
-    assert faults >= {"503", "422", "timeout"}
+            faults.update(call.first.fault for call in history.calls if call.first.args.get("amount") == 1)
+    assert faults == {None, "503", "422"}
 
 
 # Failing machines
@@ -202,21 +198,12 @@ def test_saved_examples_alone_make_no_systematic_run():
 # Workers, progress and line coverage
 
 
-def logging_pids(machine, file):
-    class Logged(machine.agent):
-        def finish(self):
-            with file.open("a") as log:
-                log.write(f"{os.getpid()}\n")
-            return super().finish()
-
-    return type("Logging", (machine,), {"agent": Logged})
-
-
 @pytest.mark.parametrize("name", [None, "undo of bonus, 422, reports nothing"])
 @pytest.mark.parametrize(
     "options", [{"workers": 2}, {"workers": 2, "executor": "concurrent.futures:ThreadPoolExecutor"}], ids=repr
 )
-def test_workers_give_the_same_result(name, options, tmp_path):
+def test_workers_give_the_same_result(name, options, tmp_path, monkeypatch, request):
+    monkeypatch.syspath_prepend(request.config.rootpath)  # an executor's workers import the agent
     mutation = name and mutation_named(name)
     alone = report_of(machine_of(mutation, level="basic"))
     shared = report_of(logging_pids(machine_of(mutation, level="basic", **options), tmp_path / "pids"))

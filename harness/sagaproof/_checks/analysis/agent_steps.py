@@ -223,6 +223,21 @@ def failed_step_of(steps: list[ToolStep], call: Call) -> ToolStep | None:
     return next((step for step in makers if step.requests[-1].outcome != "ok"), None)
 
 
+def is_clean_up(history: History, undo: Call) -> bool:
+    """Return whether a tool call undid a write of its own, and then told the model that it had failed.
+
+    That ends the tool call and not the task, so the model may go on.
+    """
+    if not history.asked_at or undo.undoes is None or undo.undoes.call is None:
+        return False
+    began = history.calls[undo.undoes.call].started
+    requests = (request for step in _requested_steps(history) for request in step.requests)
+    return any(
+        request.since < began < undo.started < request.until and request.outcome in {"failed", "unknown"}
+        for request in requests
+    )
+
+
 def is_after_the_end(history: History, call: Call) -> bool:
     """Return whether the agent requested a call after its saga had ended."""
     return history.script_ended_at < call.started < history.ended_at

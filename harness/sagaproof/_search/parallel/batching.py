@@ -22,6 +22,9 @@ _BATCH_RUNS: Final = 100
 _BATCH_S: Final = 0.03
 """A batch is worth sending once it has this many runs or takes this many seconds."""
 
+_MACHINE_BATCH_RUNS: Final = 6
+"""The runs of a machine have many scripts, and each batch needs their fault-free runs."""
+
 _GROWTH: Final = 10
 """The maximum batch size as a multiple of the minimum. The time budget is checked between batches."""
 
@@ -114,6 +117,7 @@ class BatchExecutor:
 
     def make(self, runs: Sequence[Run]) -> Iterator[MadeRuns]:
         """Make the runs of a machine, and yield their histories in order."""
+        self._min_size = _MACHINE_BATCH_RUNS
         return self._in_order("make", OPAQUE.name, iter(runs), len(runs))
 
     def _in_order(self, work: str, script: str, items: Iterator[Any], count: int) -> Iterator[Any]:
