@@ -74,8 +74,9 @@ def test_the_audit_explores_every_call_site_of_a_suite_in_several_files():
 def test_the_machine_fails_the_first_draft_and_passes_the_correct_agent():
     figures, _ = measured("machine", seeds=1, max_examples=3)
 
-    assert "no-rollback" in figures["a first draft"]["problems"]
-    assert figures["a correct agent"]["problems"] == []
+    assert "no-rollback" in figures["draft"]["now"]["problems"]
+    assert figures["runtime"]["now"]["problems"] == []
+    assert figures["runtime"]["now"]["cells"] > figures["runtime"]["release"]["cells"]
 
 
 def test_only_one_session_of_a_pair_has_the_plugin(monkeypatch):

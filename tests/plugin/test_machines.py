@@ -174,7 +174,7 @@ def test_a_machine_is_in_every_report_with_a_card_and_a_replay_that_works(exampl
     ran.does_not_say("never succeeded")
     assert len(re.findall(r"^Agent  \d+ examples", ran.output, re.MULTILINE)) == 1
     for name in ("out/report.html", "out/console.txt", "j.xml", "m.md"):
-        assert f"{scenario.examples} generated examples" in ran.text(name)
+        assert f"{scenario.runs} runs" in ran.text(name)
         assert "def test_unknown_outcome()" in ran.text(name)
 
     (project.path / "test_pasted.py").write_text(problem.example.snippet)

@@ -36,7 +36,7 @@ def keep_command(
         str,
         typer.Argument(
             metavar="TARGET",
-            help="DIR/machines.json; the FILE::TEST of a machine, for its saved examples; or, with --plan, "
+            help="DIR/machines.json; the FILE::TEST of a machine, which is run again; or, with --plan, "
             "a scenario or FILE::TEST.",
         ),
     ],
@@ -136,7 +136,7 @@ class _Collector:
 
 
 def _from_machines(target: str, plan: str | None) -> list[str]:
-    """Return the tests for the examples that Hypothesis has saved, without generating new ones."""
+    """Return the tests for what the grid and the saved examples of Hypothesis show. None is generated."""
     from sagaproof._machine.profiles import saved_only  # noqa: PLC0415  # it loads Hypothesis
 
     collector = _Collector()

@@ -1,4 +1,4 @@
-"""Adapt Hypothesis's generation to examples that are whole runs of a saga. The only use of its private API.
+"""Adapt Hypothesis's generation to examples that are whole runs of a saga.
 
 Left alone, it disables a random half of the rules in an average example, and discards the example if no
 enabled rule applies. Half of all examples would never call a tool, and most that end their saga would be

@@ -20,8 +20,9 @@ from sagaproof.errors import UsageError
 
 _FAULT_FREE_MAX: Final = 512
 _FAULTED_MAX: Final = 2048
-_POOL_RUNS_MIN: Final = 24
-"""Fewer runs do not pay for starting the workers."""
+_FORK_RUNS_MIN: Final = 24
+_EXECUTOR_RUNS_MIN: Final = 200
+"""Fewer runs do not pay for starting the workers. Those of an executor have to import the agent."""
 
 
 class SystematicRuns:
@@ -82,7 +83,7 @@ class SystematicRuns:
         made: set[int] = set()
         new = [number for number, run in enumerate(runs) if self._uses_workers and self._kept(run) is None]
         new = new[: self.runs_left]
-        if len(new) >= _POOL_RUNS_MIN:
+        if len(new) >= (_EXECUTOR_RUNS_MIN if self._trials.settings.executor else _FORK_RUNS_MIN):
             with closing(self._in_workers([runs[number] for number in new])) as histories:
                 for number, history in zip(new, histories, strict=False):
                     if history is not None:

@@ -345,7 +345,7 @@ def _setup_differences(old: ScenarioPart, new: ScenarioPart) -> Iterator[str]:
             yield f"{part.name}: the {when} report is a replay of one plan"
     gone = [one.id for one in old.problems if not _remains(one, old, new)]
     if gone and new.examples is not None:
-        yield f"{new.name}: not found again in {new.examples} generated examples: {', '.join(gone)}"
+        yield f"{new.name}: not found again in {new.runs} runs of the machine: {', '.join(gone)}"
     if old.settings is None or new.settings is None:
         return
     mine, yours = old.settings.model_dump(), new.settings.model_dump()

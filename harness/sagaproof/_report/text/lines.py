@@ -30,11 +30,8 @@ def headline(scenario: ScenarioPart, *, verbose: bool = True) -> str:
 
 
 def effort_text(scenarios: Sequence[ScenarioPart]) -> str:
-    """Return a phrase like `281 runs`, `200 generated examples`, or both."""
-    runs = [one.runs for one in scenarios if one.examples is None]
-    examples = [one.examples for one in scenarios if one.examples is not None]
-    parts = [plural(sum(runs), "run")] if runs or not examples else []
-    return " and ".join([*parts, *([plural(sum(examples), "generated example")] if examples else [])])
+    """Return a phrase like `281 runs`. Those of a machine include its generated examples."""
+    return plural(sum(one.runs for one in scenarios), "run")
 
 
 def count_text(scenario: ScenarioPart, *, verbose: bool = True) -> str:
