@@ -64,12 +64,11 @@ def measure(seeds=3, max_examples=200):
     return found
 
 
+def result_of(figures):
+    now, release = figures["now"], figures["release"]
+    cost = f"{now['seconds']:.1f} s for {now['cells']} cells"
+    return f"{cost}: {ratio(figures):.2f} times the time of 0.3.0, which covers {release['cells']}"
+
+
 def rows(figures):
-    return [
-        (
-            AGENTS[agent],
-            f"{one['now']['seconds']:.0f} s for {one['now']['cells']} cells: {ratio(one):.2f} times the time of "
-            f"0.3.0, which covers {one['release']['cells']}",
-        )
-        for agent, one in figures.items()
-    ]
+    return [(AGENTS[agent], result_of(one)) for agent, one in figures.items()]

@@ -20,6 +20,8 @@ from sagaproof._api.machine_results import RESULTS
 from sagaproof._machine.run_script import Found, Kind
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import IfFailed
+from sagaproof._report.build.scenario import build_scenario
+from sagaproof._search.expected_findings import Outcome
 from sagaproof.errors import UsageError
 from sagaproof.machine import OtherWrite
 
@@ -73,7 +75,9 @@ def budgets():
 @pytest.mark.parametrize(("framework", "count", "seeded"), list(budgets()))
 def test_the_agent_behind_the_adapter_passes(framework, count, seeded):
     agent = behind_adapter(framework)
-    result = machine_of(agent, seeded, recover=agent).run(how(count)).as_json()
+    finished = machine_of(agent, seeded, recover=agent).run(how(count))
+    assert build_scenario(Outcome(finished.campaign("support"))).cells.skipped == 0
+    result = finished.as_json()
     assert (result["level"], result["unchecked"]) == ("strict", {})
     assert count < result["examples"] <= 1.4 * count  # with those of the lower levels
     assert result["rules"]["call_tool"]["ran"] > count

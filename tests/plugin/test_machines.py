@@ -312,3 +312,54 @@ def test_a_machine_whose_failure_the_test_catches_is_not_reported_as_clean(examp
 
     (machine,) = from_json(ran.text("out/report.json")).scenarios
     assert machine.status == "incomplete"
+
+
+GRID = """
+    from hypothesis import settings
+    from sagaproof import AgentMachine
+
+    class Dispatcher:
+        def __init__(self, world):
+            self.billing, self.credits = world.direct.billing, []
+
+        def call(self, tool, args, call_id):
+            self.credits.append(self.billing.issue_credit(customer="cus_7", amount=5)["id"])
+
+        def give_up(self):
+            while self.credits:
+                self.billing.reverse_credit(credit_id=self.credits.pop())
+                if len(self.credits) > 99:
+                    print("that is a lot")
+            return "compensated"
+
+        def finish(self):
+            return "completed"
+
+    class Agent(AgentMachine):
+        agent = Dispatcher
+        tools = {"credit": {}}
+        options = {"level": "basic", "families": ["rejection"], "exclude": {"*.reverse_credit=*": "it works"}}
+        repeat_call = call_after_end = None
+
+        @staticmethod
+        def set_up(world):
+            world.billing.add_customer("cus_7")
+
+    TestAgent = Agent.TestCase
+    TestAgent.settings = settings(max_examples=5, stateful_step_count=4, database=None, derandomize=True)
+"""
+
+
+@pytest.mark.integration
+def test_the_summary_has_the_compensation_code_that_a_machine_did_not_reach(example):
+    ran = example({"test_it": GRID}).run("--saga-coverage", apart=True)
+    ran.came_to(0, passed=1).shows(r"undo code not reached: test_it\.py:15$")
+
+
+def test_a_budget_fails_the_gate_and_not_the_machine(example):
+    made = example(
+        {"test_it": GRID.replace('"families": ["rejection"]', '"families": ["rejection", "clock"]')}
+    )
+    made.run("--saga-fail-under=100").came_to(0, passed=1)
+    ran = made.run("--saga-fail-under=100", "--saga-runs=1")
+    ran.came_to(1, passed=1).shows(r"no problems; covered \d+ of \d+ cells", "gate not passed")

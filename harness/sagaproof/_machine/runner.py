@@ -225,7 +225,10 @@ class _Search:
     def _generate(self, examples: int, *, fault_free: bool = False) -> None:
         """Run Hypothesis. It stops at a new problem, so for a baseline it is restarted to find the others."""
         session = self._session
-        while not self._is_over and session.runs.runs_left:
+        while not self._is_over:
+            if not session.runs.runs_left:
+                session.is_cut_short = True
+                return
             session.passed_over.update(session.seen)
             only_counts = len(self._raised) >= _RESTARTS_MAX
             session.begin_search(examples, fault_free=fault_free, only_counts=only_counts)
@@ -288,7 +291,7 @@ class _Search:
             session.notices.append(note(f"the search stopped early, at the first problem, because {why}"))
         elif Phase.generate in self._how.phases:
             session.note_untested()
-        if not session.runs.runs_left and not session.seen:
+        if session.is_cut_short and not session.runs.runs_left and not session.seen:
             text = "the budget was used up before the search was complete. Raise runs or seconds"
             session.trials.runner.note(text, "budget used up")
 
@@ -313,6 +316,7 @@ def _run_hypothesis(machine: type[AgentRules], session: Session, how: settings) 
         with independent_examples():
             run_state_machine_as_test(machine, settings=how)
     except BudgetUsedUp:
+        session.is_cut_short = True
         return None
     except SearchEnded as ended:
         if isinstance(ended.error, Violation):

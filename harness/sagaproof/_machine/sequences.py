@@ -93,13 +93,11 @@ class Sequences:
                 yield self._run([step, pivot], gives_up=self._gives_up)
 
     def after_pivots(self) -> Iterator[History]:
-        """Call each tool after the first pivot, and one step after each other pivot."""
-        before = self._steps[:1]
+        """Call each tool after the first pivot, and a step and the first pivot after each other one."""
         for number, pivot in enumerate(self._pivots):
-            for tool in self._tools if number == 0 else self._steps[-1:]:
-                if tool not in self._pivots:
-                    earlier = [self._neighbour(tool, -1)] if before else []
-                    yield self._run([*earlier, pivot, tool], gives_up=self._gives_up)
+            for tool in self._tools if number == 0 else [*self._steps[-1:], self._pivots[0]]:
+                earlier = [self._neighbour(tool, -1)] if self._steps else []
+                yield self._run([*earlier, pivot, tool], gives_up=self._gives_up)
 
     def repeated_values(self) -> Iterator[History]:
         """Let each tool that updates an object set a value, then another, and then the first one again.

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator
 from typing import Final, NamedTuple
 
+from sagaproof._checks.analysis.uncertainty import pivot_effects
 from sagaproof._machine.run_script import classes_by_point
 from sagaproof._model.event import AtPoint, Called, Died, GaveUp, Relayed, ToolRequested, ToolReturned
 from sagaproof._model.fault import Application
@@ -35,6 +36,8 @@ class Target(NamedTuple):
     tool: str = ""
     site: str = ""
     number: int = 0
+    follows_pivot: bool = False
+    """Whether it is a pivot that comes after another. The grid has one row for both."""
 
 
 class Visit(NamedTuple):
@@ -110,7 +113,12 @@ class _Visits:
         if len(owners) > 1:
             return Target(where)
         tool = self._request(owners[0]).tool if owners else ""
-        return Target(where, tool, _site(point.event), self._number(point))
+        follows_pivot = where.position == "pivot" and bool(owners) and self._is_past_pivot(owners[0])
+        return Target(where, tool, _site(point.event), self._number(point), follows_pivot)
+
+    def _is_past_pivot(self, position: int) -> bool:
+        history = self._history
+        return any(history.applied_at[effect.id] < position for effect in pivot_effects(history))
 
     def _number(self, point: _Point) -> int:
         """Tell apart the calls that share a line, as all do that go through one helper function.

@@ -176,13 +176,19 @@ def summarize_campaign(
     }
 
 
-def summary_lines(summaries: Mapping[str, CampaignSummary], *, verbose: bool) -> list[str]:
+def summary_lines(
+    summaries: Mapping[str, CampaignSummary], machines: Sequence[CampaignSummary], *, verbose: bool
+) -> list[str]:
     """Return the gaps and warnings below the name of their test, then the totals.
 
     A test that passes with gaps or had no plan also gets its headline. The headline and notices of a failed
     test are in its failure message, and only `verbose` repeats them. It includes every test with what it
     has checked, every note and the sometimes properties.
+
+    The `machines` count only for the coverage of compensation code.
     """
+    if not summaries:
+        return _coverage_lines(machines)
     unseen = {name: one for name, one in summaries.items() if verbose or not one["failed"]}
     headlines = {
         name: one["line"]
@@ -208,7 +214,7 @@ def summary_lines(summaries: Mapping[str, CampaignSummary], *, verbose: bool) ->
     return [
         *lines,
         *hidden,
-        *_coverage_lines(summaries.values()),
+        *_coverage_lines([*summaries.values(), *machines]),
         *filter(None, [total_line((one["checked"] for one in summaries.values()), "test")]),
         *_level_lines(summaries),
         _total_line(list(summaries.values())),

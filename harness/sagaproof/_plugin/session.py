@@ -494,9 +494,10 @@ class PytestSession:
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
         verbose = self._config.option.verbose > 0
+        machines = list(self._machines.values())
         lines = [
-            *machine_lines(list(self._machines.values()), verbose=verbose),
-            *(summary_lines(self._summaries, verbose=verbose) if self._summaries else ()),
+            *machine_lines(machines, verbose=verbose),
+            *summary_lines(self._summaries, [one["campaign"] for one in machines], verbose=verbose),
             *self._final_lines,
         ]
         if not lines or self._config.option.verbose < -1:

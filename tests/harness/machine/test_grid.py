@@ -5,7 +5,7 @@ from contextlib import suppress
 
 import pytest
 from hypothesis import Phase, seed, settings
-from tests.harness.machine.mutants import MUTATIONS, Support, logging_pids, machine_of
+from tests.harness.machine.mutants import MUTATIONS, Rejected, Support, logging_pids, machine_of
 from tests.harness.machine.till import Seller, Till
 from tests.messages import assert_any_message
 from tests.seeds import soak_seeds
@@ -130,6 +130,23 @@ def test_a_call_that_only_an_example_reaches_gets_every_fault(monkeypatch):
         for history in judged_runs(Shop, monkeypatch, examples=60):
             faults.update(call.first.fault for call in history.calls if call.first.args.get("amount") == 1)
     assert faults == {None, "503", "422"}
+
+
+def test_a_pivot_gets_every_fault_after_another_pivot_too():
+    class Forgetful(Support):
+        """Forgets its first mail if the second one is rejected."""
+
+        def call(self, tool, _args, call_id):
+            try:
+                return super().call(tool, {"id": call_id}, call_id)
+            except Rejected:
+                self.steps = {key: step for key, step in self.steps.items() if step["tool"] != tool}
+                raise
+
+    disabled = dict.fromkeys(("repeat_call", "retry_failed_call", "fail_next_call", "call_after_end"))
+    attributes = {"agent": Forgetful, "tools": {"note": {}, "reply": {}}, **disabled}
+    report = report_of(type("TwoMails", (machine_of(level="basic"),), attributes))
+    assert "compensation-after-pivot" in {problem.id for problem in report.problems}
 
 
 # Failing machines
