@@ -1,6 +1,7 @@
 """A machine answers the same questions about each write tool, and reports what is specific to the code."""
 
-from contextlib import suppress
+import sqlite3
+from contextlib import closing, suppress
 from itertools import count
 
 import httpx
@@ -14,7 +15,7 @@ from tests.frameworks.api_agents import chat_loop
 from tests.messages import assert_message, raises_message
 from tests.rest.support import URL, send
 
-from sagaproof import AgentMachine, Script, ToolCall, agents, explore, rest
+from sagaproof import AgentMachine, Script, ToolCall, agents, database, explore, rest
 from sagaproof._api.machine_results import RESULTS, VacuousMachine
 from sagaproof._machine.run_script import Found, ScriptRuns
 from sagaproof._model.plan import Plan
@@ -239,6 +240,53 @@ def test_a_server_is_not_blamed_if_the_model_ignores_a_failure_that_it_was_told_
     script = Script("goes on", (ToolCall(tool.__name__, {}, "c1", IfFailed.GO_ON),))
     with type("Machine", (AgentMachine,), attributes)._trials() as trials:
         assert [kind.problem for kind in trials.of(script, Plan.parse(plan)).problems] == expected
+
+
+def problems_of_script(agent, script, plan, systems=()):
+    attributes = {"agent": agent, "systems": [rest(URL), *systems], "options": {"level": "basic"}}
+    with type("Machine", (AgentMachine,), attributes)._trials() as trials:
+        return [kind.problem for kind in trials.of(script, Plan.parse(plan)).problems]
+
+
+def going_on(tool):
+    return Script("goes on", (ToolCall(tool.__name__, {}, "c1", IfFailed.GO_ON),))
+
+
+def test_an_update_that_is_repeated_for_a_lost_result_is_no_compensation():
+    plan = "agent.mcp_result.1=result-lost,shop.update_contact.2=422"
+    assert problems_of_script(server_of(rename), going_on(rename), plan) == []
+
+
+def test_a_tool_is_not_half_done_if_the_retry_of_its_rejected_call_succeeds():
+    call = ToolCall("create_and_tag", {}, "c1")
+    script = Script("retries", (call._replace(if_failed=(call._replace(call_id="c2"),)),), give_up_after=1)
+    assert problems_of_script(server_of(create_and_tag), script, "shop.create_contact.1=422") == []
+
+
+@pytest.mark.parametrize("has_give_up", [False, True])
+@pytest.mark.parametrize("fault", ["503", "lost"])
+def test_the_model_may_finish_after_a_tool_has_removed_its_own_row(has_give_up, fault, tmp_path):
+    path = tmp_path / "leads.db"
+
+    def execute(statement):
+        with closing(sqlite3.connect(path)) as connection, connection:
+            connection.execute(statement)
+
+    def add_lead() -> str:
+        execute("INSERT INTO leads VALUES ('kim')")
+        try:
+            return create()
+        except httpx.HTTPError:
+            execute("DELETE FROM leads")
+            raise
+
+    def give_up() -> str:
+        return "escalated"
+
+    execute("CREATE TABLE leads (name TEXT PRIMARY KEY)")
+    server = server_of(add_lead, give_up) if has_give_up else server_of(add_lead)
+    plan = f"shop.create_contact.1={fault}"
+    assert problems_of_script(server, going_on(add_lead), plan, [database(path)]) == []
 
 
 def test_no_rollback_ranks_last_and_hides_no_problem_of_the_table():

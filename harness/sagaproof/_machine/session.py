@@ -129,6 +129,7 @@ class Session:
         self._stalled = 0
         self._run: LiveRun | None = None
         self._tools_used: set[str] = set()
+        self._has_give_up = False
         self._examples_left = 0
 
     def begin_level(self, trials: ScriptRuns) -> None:
@@ -352,8 +353,8 @@ class Session:
         for tool, text in untested_tools(self.vocabulary, self.tables, declared).items():
             if tool not in self.unmodelled.by_tool:
                 self.trials.runner.note(f"the tool {tool} {text}", f"the tool {tool}")
-        # Without a rollback, no run could have compensated anything.
-        ignored = {"uncalled"} if self.has_rollback else {"uncalled", "uncompensated"}
+        # Without `give_up`, no run needs to compensate the last request of a tool.
+        ignored = {"uncalled"} if self._has_give_up else {"uncalled", "uncompensated"}
         gaps = self.coverage.gaps(declared)
         self.notices += [gap._replace(fails=False) for gap in gaps if gap.kind not in ignored]
         if unmarked := [name for name, tool in self.tools.items() if tool.omits_is_error]:
@@ -399,7 +400,8 @@ class Session:
         self.trials.kept(trial)
         self.tables.count_trial(trial, rule_of)
         self.coverage.add(trial.history)
-        self.has_rollback |= _shows_rollback(trial.history)
+        self._has_give_up |= bool(trial.history.asked_at) and can_roll_back(trial.history)
+        self.has_rollback |= self._has_give_up or bool(trial.history.asked_at and trial.history.compensations)
         for kind, (_, cause) in trial.problems.items():
             if kind not in self.seen:
                 self.on_problem(cause)
@@ -434,10 +436,6 @@ class Session:
             self.unexplained.append(trial.history)
         if len(trial.plan) < max(2, self.trials.settings.faults):
             self._open_cells(trial, is_generated=True)
-
-
-def _shows_rollback(history: History) -> bool:
-    return bool(history.asked_at) and (can_roll_back(history) or bool(history.compensations))
 
 
 def _has_specific(kinds: Iterable[Kind]) -> bool:

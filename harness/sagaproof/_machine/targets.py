@@ -103,7 +103,11 @@ class _Visits:
             has_later = bool(history.asked_at) and history.asked_at[-1] > point.position
         situation: Hashable = None
         if event.point.attempt > 1:
-            situation = self._after_fault(event)
+            first = self._requests_of_call.get(event.call) if isinstance(event, Called) else None
+            situation = (
+                self._after_fault(event),
+                "by the code" if first == point.requests else "by the model",
+            )
         elif event.phase is Phase.UNDO:
             situation = (self._after_fault(event), has_earlier)
         return Visit(self._target(point), turn, has_earlier, has_later, situation)

@@ -66,6 +66,8 @@ class _Outcomes:
         self._outcomes: dict[int, str] = {}
         self._effects: list[tuple[int, list[int]]] = []
         """The call of each effect, with the steps that may have made it."""
+        self._undoes: dict[int, int] = {}
+        """The call that each compensation is for."""
         self._confirmed: set[int] = set()
         self._tools: dict[int, str] = {}
         self._next = 1
@@ -101,14 +103,25 @@ class _Outcomes:
             self._outcomes[event.step] = event.outcome
         elif isinstance(event, Called):
             self._tools[event.call] = event.tool
+            if event.undoes is not None and event.undoes.call is not None:
+                self._undoes[event.call] = event.undoes.call
             has_rollback = any(request.can_roll_back for request in self._requests.values())
             if event.call in self._requested_undos or (event.phase is Phase.FORWARD and not has_rollback):
                 self._requesters[event.call] = self._at_work(event.call, event.key)
         elif isinstance(event, Applied):
-            if steps := self._steps_behind(event.effect):
-                self._effects.append((event.effect.call, steps))
+            self._note_effect(event.effect)
         elif isinstance(event, Responded) and event.ok:
             self._confirmed.add(event.call)
+
+    def _note_effect(self, effect: Effect) -> None:
+        """Record the work of a step. What the step undoes before it returns is no longer part of that."""
+        undone = None if effect.call in self._requested_undos else self._undoes.get(effect.call)
+        at_work = self._at_work(effect.call, effect.key) if undone is not None else []
+        own = next((one for one in self._effects if one == (undone, at_work)), None)
+        if own is not None:
+            self._effects.remove(own)
+        elif steps := self._steps_behind(effect):
+            self._effects.append((effect.call, steps))
 
     def _steps_behind(self, effect: Effect) -> list[int]:
         """Return the steps whose work an effect may be. A compensation is the work of none."""

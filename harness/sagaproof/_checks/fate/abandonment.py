@@ -24,7 +24,7 @@ class Abandonment:
         """Return whether an effect would be in place however well its tool call was written."""
         if not self._has_no_rollback:
             return False
-        step = step_of(self._steps, self._history.calls[effect.call])
+        step = self._step_behind(effect)
         for undo in undos_for(self._history, effect):
             is_own = step is not None and step.is_at_work(undo.started)
             if is_own or not self._history.is_routine(undo):
@@ -33,21 +33,25 @@ class Abandonment:
             return True
         return not self._is_half_done(step) or self._is_named_to_model(effect, step)
 
+    def _step_behind(self, effect: Effect) -> ToolStep | None:
+        """Return the step that made an effect. If the model has retried a call, several steps share that."""
+        call, applied_at = self._history.calls[effect.call], self._history.applied_at[effect.id]
+        sharing = (step for step in self._steps if call in step.calls and step.is_at_work(applied_at))
+        return next(sharing, None) or step_of(self._steps, call)
+
     def stands_alone(self, effect: Effect) -> bool:
         """Return whether an effect is the result of a request to a server, which knows of no task."""
         return MCP_RESULT.full in self._history.operations and self.explains(effect)
 
     def reported_failures(self) -> list[ToolStep]:
-        """Return the failed tool calls of an agent without a rollback that have told the model all they know.
+        """Return the failed tool calls that have told the model all they know.
 
         Each write that such a tool saw succeed is undone or named in its error. If the model still goes on
-        and finishes, no code of the agent has claimed that the rest of the tool's work was done.
+        and finishes, it does without the rest of the tool's work, as it does if a tool has done nothing.
         """
         history = self._history
-        if not history.asked_at or can_roll_back(history):
-            return []
         reported = []
-        for step in self._steps:
+        for step in self._steps if history.asked_at else ():
             known = [effect for call in step.calls if call.ok for effect in call.effects]
             has_told_all = all(history.is_undone(one) or self._is_named_to_model(one, step) for one in known)
             if step.requests[-1].outcome in {"failed", "unknown"} and has_told_all:

@@ -16,13 +16,14 @@ from sagaproof._model.event import (
     Died,
     GaveUp,
     Redelivered,
+    Relayed,
     Restarted,
     ToolRequested,
     ToolReturned,
 )
 from sagaproof._model.history import Call, History
 from sagaproof._model.masking import mask
-from sagaproof._model.operation import EffectClass, Operation
+from sagaproof._model.operation import MCP_RESULT, EffectClass, Operation
 from sagaproof._model.point import Phase
 from sagaproof._model.timestamps import without_timestamps
 from sagaproof._model.updates.writes import WriteAttempt, request_of
@@ -168,6 +169,11 @@ class Course:
                 if not waiting:
                     turn.ended = position
                     self._begin(position, outside)
+            elif _is_lost_result(event) and waiting and not turn.is_parallel:
+                # The model asks again within the same request, so the tool's steps are due again.
+                turn.ended = position + 1
+                again = Stretch(turn.name, position + 1, end, has_failed=False, requests=turn.requests)
+                turn = self._begin(position + 1, again)
             elif isinstance(event, Died | Restarted | Redelivered):
                 if waiting:
                     turn.ended, turn.has_failed = position + 1, True
@@ -203,6 +209,10 @@ def _usual_writes(fault_free: History) -> dict[Hashable, Counter[Hashable]]:
     if fault_free not in _USUAL:
         _USUAL[fault_free] = Course(fault_free, None).steps()
     return _USUAL[fault_free]
+
+
+def _is_lost_result(event: object) -> bool:
+    return isinstance(event, Relayed) and bool(event.fault) and event.point.operation == MCP_RESULT.full
 
 
 def _is_step(call: Call) -> bool:
