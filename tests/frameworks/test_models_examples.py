@@ -183,7 +183,7 @@ def test_the_plain_loop_of_the_guide_has_no_rollback(monkeypatch):
     with pytest.raises(ExceptionGroup):
         machine.run(settings(max_examples=10, stateful_step_count=12, database=None, derandomize=True))
     found = {kind.problem for kind in RESULTS.pop().session.found}
-    assert found == {"duplicate-write", "mishandled-redelivery", "no-rollback"}
+    assert found == {"mishandled-redelivery", "no-rollback"}
 
 
 def test_the_plain_loop_that_explain_prints_passes():

@@ -89,10 +89,12 @@ def test_the_model_may_continue_after_a_deletion_that_reports_its_failure(plan):
     assert problems(campaign_of(ADD, tolerated, plan=plan)) == set()
 
 
-@pytest.mark.parametrize(("tool", "fault"), [("remove_quietly", "503"), ("replace", "lost")])
-def test_a_tool_that_hides_the_failure_or_stops_halfway_has_a_problem(tool, fault):
+@pytest.mark.parametrize(
+    ("tool", "plan"), [("remove_quietly", "board.delete_pins.1=503"), ("replace", "board.post_pins.2=503")]
+)
+def test_a_tool_that_hides_the_failure_or_stops_halfway_has_a_problem(tool, plan):
     call = REMOVE._replace(tool=tool, if_failed=IfFailed.GO_ON)
-    assert len(problems(campaign_of(ADD, call, plan=f"board.delete_pins.1={fault}"))) == 1
+    assert len(problems(campaign_of(ADD, call, plan=plan))) == 1
 
 
 @pytest.mark.parametrize(("level", "expected"), [("basic", set()), ("standard", {"repeated-tool-call"})])
@@ -145,7 +147,8 @@ def test_a_late_update_of_an_older_object_does_not_change_the_requests_that_name
         ToolCall("archive", {"wall": "wall_7"}, "c2", IfFailed.GO_ON),
     )
     campaign = campaign_of(*calls, plan="board.put_walls.1=late", level="standard")
-    assert problems(campaign) == {"unknown-outcome"}  # the tool does not log its timeout
+    assert not campaign.errors
+    assert problems(campaign) == set()  # the tool has told the model that the outcome is unknown
 
 
 @pytest.mark.parametrize("later", [(), (ADD_OTHER,)], ids=len)

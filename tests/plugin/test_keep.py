@@ -110,5 +110,5 @@ def test_a_machine_without_a_problem_has_nothing_to_keep(project: Any) -> None:
     mend(project)
     nothing = project.command("keep", "test_machine.py")
     assert nothing.result.ret == 3
-    nothing.prints_line("error:", "test_machine.py", "pytest")
+    nothing.prints_line("error:", "test_machine.py", "no problem")
     assert not (nothing.folder / "test_kept.py").exists()

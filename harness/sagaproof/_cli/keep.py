@@ -114,7 +114,7 @@ def _select_tests(machines: Sequence[Any], plan: str | None, where: str) -> list
     chosen = [one["program"] for one in found if plan is None or respelled(plan, one["plan"]) == one["plan"]]
     if not chosen:
         plans = sorted({one["plan"] or "''" for one in found})
-        known = f"There are findings under {', '.join(plans)}." if plans else "Run it with pytest first."
+        known = f"There are findings under {', '.join(plans)}." if plans else "The machine found no problem."
         raise UsageError(
             "there is no finding to keep" + (f" under {plan}" if plan else ""), where=where, advice=known
         )

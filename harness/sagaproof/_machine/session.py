@@ -94,7 +94,7 @@ class Session:
         updating_tools: Those of them that update an object, with the arguments that may hold the new value.
         table_runs: The runs behind the answers. They are made once, and judged at each level.
         has_judged_table: Whether this level has judged them.
-        unjudged: Further runs behind those answers, whose faults belong to a higher level than the first.
+        unjudged: Further runs of each tool, whose faults may belong to a higher level than the first.
         notices: Where the search stopped, and the compensations that never ran. None fails the machine.
         on_problem: Is called when a level first shows a kind of problem, long before the search ends.
         on_progress: Is called after each run of the grid and each example.

@@ -15,6 +15,7 @@ from sagaproof._machine.sequences import call_towards, had_effect
 from sagaproof._machine.session import Session
 from sagaproof._machine.tool_action import ToolAction
 from sagaproof._model.claim import Claim
+from sagaproof._model.event import Relayed
 from sagaproof._model.fault import applicable
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
@@ -48,6 +49,7 @@ def tabulate_tools(session: Session, reactions: Reactions) -> None:
         if arguments := _new_values(call, usual, vocabulary.tools[tool]):
             session.updating_tools[tool] = arguments
         allowed = reactions if can_call_again else reactions._replace(retries=False, repeats=False)
+        session.unjudged += _faults_of_result(session, usual)
         table = _Table(session, tool, usual, allowed)
         for history in chain(table.with_faults(), table.repeated() if allowed.repeats else ()):
             session.table_runs.append(history)
@@ -55,6 +57,14 @@ def tabulate_tools(session: Session, reactions: Reactions) -> None:
             if session.is_over:
                 return
         session.tools[tool] = table.answers()
+
+
+def _faults_of_result(session: Session, usual: History) -> Iterator[tuple[Script, Injection]]:
+    """Yield the faults that keep the result of the last tool call from the model, so that it is repeated."""
+    relays = {one.point for one in usual.events[usual.asked_at[-1] :] if isinstance(one, Relayed)}
+    for place in session.levels[-1].places(usual) if session.trials.settings.faults else ():
+        if place.point in relays:
+            yield from ((usual.script, injection) for injection in place.fitting)
 
 
 def _new_values(call: ToolCall, usual: History, signature: Signature) -> list[str]:
@@ -77,7 +87,7 @@ def judge_table_runs(session: Session) -> None:
         session.count_systematic(history)
     trials = session.trials
     widest = session.levels[-1] if session.seen else trials
-    for script, injection in session.unjudged if (_APPLIED_500, 1) in widest.kinds else ():
+    for script, injection in session.unjudged:
         fault_free = session.runs.fault_free(script)
         if any(injection in place.fitting for place in widest.places(fault_free)):
             session.count_systematic(trials.run(script, EMPTY.plus(injection), fault_free))

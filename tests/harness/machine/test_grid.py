@@ -221,7 +221,7 @@ def test_saved_examples_alone_make_no_systematic_run():
 )
 def test_workers_give_the_same_result(name, options, tmp_path, monkeypatch, request):
     monkeypatch.syspath_prepend(request.config.rootpath)  # an executor's workers import the agent
-    monkeypatch.setattr(systematic_runs, "_EXECUTOR_RUNS_MIN", 80)
+    monkeypatch.setattr(systematic_runs, "_EXECUTOR_RUNS_MIN", 60)
     mutation = name and mutation_named(name)
     alone = report_of(machine_of(mutation, level="basic"))
     shared = report_of(logging_pids(machine_of(mutation, level="basic", **options), tmp_path / "pids"))
@@ -234,7 +234,7 @@ def test_workers_give_the_same_result(name, options, tmp_path, monkeypatch, requ
 
 
 def test_an_agent_that_cannot_be_sent_to_an_executor_is_searched_here(tmp_path, monkeypatch):
-    monkeypatch.setattr(systematic_runs, "_EXECUTOR_RUNS_MIN", 80)
+    monkeypatch.setattr(systematic_runs, "_EXECUTOR_RUNS_MIN", 60)
     machine = machine_of(level="basic", executor="concurrent.futures:ThreadPoolExecutor")
     with (tmp_path / "log").open("w") as log:
         machine.agent.log = log

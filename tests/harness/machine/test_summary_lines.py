@@ -17,6 +17,10 @@ def test_the_other_warnings_are_counted(failed, shown):
         "level": "",
         "gaps": [],
         "tools": [],
+        "idle_tools": [],
+        "covered": 3,
+        "coverable": 3,
+        "checked": None,
     }
     _, *lines, count = machine_lines([{"result": result, "campaign": campaign}], verbose=False)
     assert [line.strip() for line in lines] == warnings[:shown]

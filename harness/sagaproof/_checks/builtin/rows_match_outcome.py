@@ -5,6 +5,7 @@ from __future__ import annotations
 from sagaproof._checks.analysis.committed_rows import compare_with_fault_free
 from sagaproof._checks.analysis.wording import call_at, reported
 from sagaproof._checks.base import Builtin, Mistake, Traits, about
+from sagaproof._checks.fate.abandonment import Abandonment
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
@@ -45,8 +46,9 @@ class RowsMatchOutcome(Builtin):
         if any(map(self.policy.tolerates, fates_of(history).missing)):
             return HELD  # the rows may say that the lost call is still to be made
         duplicates = [one for one in history.commits if self.policy.tolerates(fates_of(history).of(one))]
-        written_twice = {(commit.system, row.table) for commit in duplicates for row in commit.changes}
-        return compare_with_fault_free(history, ignored=written_twice)
+        incomparable = [*duplicates, *Abandonment(history).forgone()]
+        ignored = {(commit.system, row.table) for commit in incomparable for row in commit.changes}
+        return compare_with_fault_free(history, ignored=ignored)
 
     def _judge_failure(self, history: History) -> Verdict:
         is_denied = history.claim in {Claim.COMPENSATED, Claim.REFUSED}

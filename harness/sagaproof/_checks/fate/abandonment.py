@@ -43,20 +43,26 @@ class Abandonment:
         """Return whether an effect is the result of a request to a server, which knows of no task."""
         return MCP_RESULT.full in self._history.operations and self.explains(effect)
 
-    def reported_failures(self) -> list[ToolStep]:
-        """Return the failed tool calls that have told the model all they know.
+    def forgone(self) -> list[Effect]:
+        """Return the fault-free effects of the tool calls whose failure only the model has ignored.
 
-        Each write that such a tool saw succeed is undone or named in its error. If the model still goes on
-        and finishes, it does without the rest of the tool's work, as it does if a tool has done nothing.
+        If it goes on and finishes, it does without that work, as it does if a tool has done nothing.
         """
         history = self._history
-        reported = []
-        for step in self._steps if history.asked_at else ():
-            known = [effect for call in step.calls if call.ok for effect in call.effects]
-            has_told_all = all(history.is_undone(one) or self._is_named_to_model(one, step) for one in known)
-            if step.requests[-1].outcome in {"failed", "unknown"} and has_told_all:
-                reported.append(step)
-        return reported
+        if not history.asked_at or history.twin is None:
+            return []
+        failed = {step.name for step in self._steps if self._has_reported_all(step)}
+        usual = [step for step in steps_of(history.twin) if step.name in failed] if failed else []
+        return [effect for step in usual for call in step.calls for effect in call.effects]
+
+    def _has_reported_all(self, step: ToolStep) -> bool:
+        """Return whether a tool call failed, and has undone or named each write that it saw succeed."""
+        if step.requests[-1].outcome not in {"failed", "unknown"}:
+            return False
+        known = [call for call in step.calls if call.ok]
+        undone = {undo.undoes.call for undo in self._history.compensations if undo.undoes and undo.effects}
+        left = (effect for call in known if call.index not in undone for effect in call.effects)
+        return all(self._is_named_to_model(effect, step) for effect in left)
 
     def _is_named_to_model(self, effect: Effect, step: ToolStep) -> bool:
         """Return whether a tool that failed halfway says what it has created, so that the model can go on."""

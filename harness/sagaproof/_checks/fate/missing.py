@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Hashable
 
-from sagaproof._checks.analysis.agent_steps import is_after_the_end, steps_of
+from sagaproof._checks.analysis.agent_steps import is_after_the_end
 from sagaproof._checks.analysis.committed_rows import has_pending_outbox
 from sagaproof._checks.analysis.human_decisions import never_requested
 from sagaproof._checks.fate.abandonment import Abandonment
@@ -40,7 +40,7 @@ def missing_effects(history: History) -> tuple[Fate, ...]:
     )
     if lacking:
         lacking -= _requested_after_end(fault_free)
-        lacking -= _left_to_model(history, fault_free)
+        lacking -= Counter(map(fault_free.meaning, Abandonment(history).forgone()))
         lacking -= _done_by_another_writer(history, fault_free)
         # A union and not a sum, because a vendor's mailing can be in both.
         lacking -= _done_in_parts(history, fault_free) | completed_mailings(history, fault_free)
@@ -68,15 +68,6 @@ def _requested_after_end(fault_free: History) -> Counter[Hashable]:
         fault_free.meaning(effect)
         for effect in fault_free.standing
         if is_after_the_end(fault_free, fault_free.calls[effect.call])
-    )
-
-
-def _left_to_model(history: History, fault_free: History) -> Counter[Hashable]:
-    """Return the fault-free effects of tool calls whose failure only the model has ignored."""
-    reported = {step.name for step in Abandonment(history).reported_failures()}
-    steps = [step for step in steps_of(fault_free) if step.name in reported] if reported else []
-    return Counter(
-        fault_free.meaning(effect) for step in steps for call in step.calls for effect in call.effects
     )
 
 
