@@ -223,7 +223,7 @@ def test_their_tests_pass_with_the_oldest_that_we_allow(
     repo.install("hypothesis==6.146.0", "hypothesis-jsonschema==0.23.1")
 
     generated = repo.run(*machine)
-    assert re.search(r"\d problems? in .* examples", generated.stdout), generated.stdout
+    assert re.search(r"\d problems? in \d+ runs", generated.stdout), generated.stdout
     ran = repo.run("sagaproof", "run", "credit-runtime", "--faults=0")
     assert ran.returncode == 0, ran.stdout + ran.stderr
 
