@@ -13,6 +13,7 @@ from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.certainty import is_definite
 from sagaproof._model.effect import Effect
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions
 from sagaproof._model.operation import EffectClass
@@ -158,6 +159,8 @@ def _is_named(history: History, undo: Call) -> bool:
 def _has_another_reason(history: History, empty: set[int]) -> bool:
     """Whether anything else failed in a way that a person may have to look into."""
     for call in history.calls:
+        if call.operation.cls is EffectClass.READ and _was_rejected(call):
+            return True  # the saga had to go on without it, even if the same read succeeded later
         if call.index in empty or history.went_well_unaided(call):
             continue
         if call.phase in {Phase.UNDO, Phase.QUERY} or call.operation.cls is EffectClass.READ:
@@ -168,6 +171,12 @@ def _has_another_reason(history: History, empty: set[int]) -> bool:
         if call.phase is Phase.FORWARD and call.operation.writes and indefinite and not resolved:
             return True
     return bool(pivot_effects(history))
+
+
+def _was_rejected(call: Call) -> bool:
+    """Whether a fault made a service reject an attempt for good. After a 429, the code only has to wait."""
+    faults = (arrival.called.fault for arrival in call.arrivals)
+    return any(FAULTS[fault].family == "rejection" for fault in faults if fault is not None)
 
 
 def _result_text(empty_undo: _EmptyUndo) -> str:

@@ -131,7 +131,16 @@ def _is_new_intent(history: History, before: Arrival, after: Arrival) -> bool:
     causes = ToolRequested | ToolReturned | StoreWrite | Notified | HandlerReturned
     if any(isinstance(event, causes) for event in between):
         return True
-    return any(before.told_position < at < after.position for at in history.applied_at)
+    if any(before.told_position < at < after.position for at in history.applied_at):
+        return True
+    # For all that the saga knows, a write that got a timeout or a 5xx was applied too.
+    return any(
+        isinstance(event, Responded)
+        and history.operations[event.point.operation].writes
+        and not event.ok
+        and not is_definite(event)
+        for event in between
+    )
 
 
 def _unpaused(call: Call) -> Verdict | None:
