@@ -180,10 +180,13 @@ def guide_module(name, monkeypatch):
 def test_the_plain_loop_of_the_guide_has_no_rollback(monkeypatch):
     guide_module("support_loop", monkeypatch)
     machine = guide_module("test_support_loop", monkeypatch).Support
+    how = settings(max_examples=10, stateful_step_count=12, database=None, derandomize=True)
+    with pytest.raises(AssertionError, match="no-rollback under no fault"):
+        machine.run(how)
     with pytest.raises(ExceptionGroup):
-        machine.run(settings(max_examples=10, stateful_step_count=12, database=None, derandomize=True))
+        type("Accepting", (machine,), {"accept": {"no-rollback": "credits stand alone"}}).run(how)
     found = {kind.problem for kind in RESULTS.pop().session.found}
-    assert found == {"mishandled-redelivery", "no-rollback"}
+    assert found == {"duplicate-write", "mishandled-redelivery"}
 
 
 def test_the_plain_loop_that_explain_prints_passes():

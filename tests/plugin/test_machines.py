@@ -353,7 +353,7 @@ GRID = """
 @pytest.mark.integration
 def test_the_summary_has_the_compensation_code_that_a_machine_did_not_reach(example):
     ran = example({"test_it": GRID}).run("--saga-coverage", apart=True)
-    ran.came_to(0, passed=1).shows(r"undo code not reached: test_it\.py:15$")
+    ran.came_to(0, passed=1).shows(r"undo code not reached: test_it\.py:15\n")
 
 
 def test_a_budget_fails_the_gate_and_not_the_machine(example):

@@ -62,7 +62,7 @@ def tabulate_tools(session: Session, reactions: Reactions) -> None:
 def _faults_of_result(session: Session, usual: History) -> Iterator[tuple[Script, Injection]]:
     """Yield the faults that keep the result of the last tool call from the model, so that it is repeated."""
     relays = {one.point for one in usual.events[usual.asked_at[-1] :] if isinstance(one, Relayed)}
-    for place in session.levels[-1].places(usual) if session.trials.settings.faults else ():
+    for place in session.trials.places(usual) if session.trials.settings.faults else ():
         if place.point in relays:
             yield from ((usual.script, injection) for injection in place.fitting)
 
