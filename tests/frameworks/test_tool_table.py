@@ -236,14 +236,11 @@ def create_or_clean_up() -> str:
     ],
 )
 def test_a_server_is_not_blamed_if_the_model_ignores_a_failure_that_it_was_told_of(tool, plan, expected):
-    attributes = {"agent": server_of(tool), "systems": [rest(URL)], "options": {"level": "standard"}}
-    script = Script("goes on", (ToolCall(tool.__name__, {}, "c1", IfFailed.GO_ON),))
-    with type("Machine", (AgentMachine,), attributes)._trials() as trials:
-        assert [kind.problem for kind in trials.of(script, Plan.parse(plan)).problems] == expected
+    assert problems_of_script(server_of(tool), going_on(tool), plan, level="standard") == expected
 
 
-def problems_of_script(agent, script, plan, systems=()):
-    attributes = {"agent": agent, "systems": [rest(URL), *systems], "options": {"level": "basic"}}
+def problems_of_script(agent, script, plan, systems=(), level="basic"):
+    attributes = {"agent": agent, "systems": [rest(URL), *systems], "options": {"level": level}}
     with type("Machine", (AgentMachine,), attributes)._trials() as trials:
         return [kind.problem for kind in trials.of(script, Plan.parse(plan)).problems]
 

@@ -30,7 +30,7 @@ PROMOTED_RUNS_MAX: Final = 4000
 
 
 class _Sequel(NamedTuple):
-    """What may follow a run with the fault `injection`, which was added to the plan `before`.
+    """The possible follow-ups of a run that adds the fault `injection` to the plan `before`.
 
     If the code retries, the fault gets its `longer` durations. If the tool fails, the script `retrying` has
     the model call it again.
@@ -215,10 +215,8 @@ class Grid:
                 if sequel is not None and not history.is_aborted:
                     sequels += self._after(runs[number].script, sequel, history)
         session.is_cut_short |= made < len(jobs)
-        for (
-            script,
-            sequel,
-        ) in sequels:  # queueing one may take a fault-free run, for which no pool may be open
+        # Queueing a sequel may take a fault-free run, for which no pool may be open.
+        for script, sequel in sequels:
             self._add_variant(script, sequel)
         return made
 

@@ -9,7 +9,7 @@ from sagaproof._model.script import AfterRestart, IfFailed, Script, ToolCall, Tu
 
 
 class Reactions(NamedTuple):
-    """What the rules of a machine let its model do. A user can disable a rule, or replace `call_tool`."""
+    """The actions that a machine's rules allow. A user can disable a rule, or replace `call_tool`."""
 
     calls_any_tool: bool
     gives_up: bool

@@ -321,10 +321,10 @@ class Session:
     def _open_cells(self, trial: ScriptRun, *, is_generated: bool, fails_last_call: bool = False) -> None:
         """As in `@explore`, a plan that fails below level strict gets no further fault."""
         settings = self.trials.settings
-        if trial.plan and _has_specific(trial.problems) and settings.profile.is_lenient:
-            self.is_cut_short = self.is_cut_short or not settings.has_baseline
-            if not settings.has_baseline:
-                return
+        skips_failing = settings.profile.is_lenient and not settings.has_baseline
+        if skips_failing and trial.plan and _has_specific(trial.problems):
+            self.is_cut_short = True
+            return
         self.cells.add(trial, is_generated=is_generated, fails_last_call=fails_last_call)
 
     def conclude(self) -> None:

@@ -71,10 +71,6 @@ class Coverage:
         steps = self._compensated_steps
         return frozenset(name for name, _ in steps if (name, True) not in steps)
 
-    def lacks_compensation(self, history: History) -> bool:
-        """Return whether a run applied a reversible operation that no run has compensated."""
-        return any(call.operation.full not in self._compensated for call in _before_pivot(history))
-
     def gaps(self, tools: Iterable[Any]) -> Iterator[Notice]:
         """Return what was not exercised. Each of a fed saga's `tools` has a `name` and maybe an `undo`."""
         for name, undo in self._never_run(tools):

@@ -22,7 +22,7 @@ _MAY_HOLD_VACUOUSLY: Final = frozenset({ReverseOrder.slug, NoUnwindPastPivot.slu
 
 
 class Checked(TypedDict):
-    """What one passing scenario has checked. It is plain JSON for pytest-xdist.
+    """The coverage of one passing scenario. It is plain JSON for pytest-xdist.
 
     `judged` has, for each check that was not skipped, the number of runs in which it had something to
     decide. For the checks in `upper_bounds`, the report does not say how many of those runs were vacuous.
