@@ -91,6 +91,24 @@ def test_restores_of_one_field_are_matched_in_stack_order():
     assert problems(replayed(Script("three", calls, is_cut=False), "crm.set_ticket_status.3=lost")) == set()
 
 
+class Refused(Support):
+    def refund(self, key):
+        return self.direct.billing.issue_credit(customer="nobody", amount=100, key=key)
+
+
+@pytest.mark.parametrize("earlier", [(), (ToolCall("status", {"to": "solved"}, "c1"),)])
+@pytest.mark.parametrize("to", ["open", "pending"])
+def test_an_update_is_a_step_although_another_call_of_its_turn_has_failed(earlier, to):
+    turn = (ToolCall("refund", {}, "c2", IfFailed.GO_ON), ToolCall("status", {"to": to}, "c3"))
+    script = Script("parallel", (*earlier, turn), give_up_after=len(earlier) + 1)
+    attributes = {"agent": Refused, "set_up": staticmethod(set_up), "scripts": [script]}
+    with type("Machine", (AgentMachine,), attributes)._trials() as trials:
+        calls = trials.fault_free(script).calls
+    phases = [call.phase for call in calls if call.operation.full == "crm.set_ticket_status"]
+    steps = len(earlier) + 1
+    assert phases == ["forward"] * steps + ["undo"] * steps
+
+
 def test_a_mail_that_stays_is_no_wrong_order_of_the_restores_after_it():
     class Mailing(Support):
         def reply(self, key):

@@ -95,6 +95,23 @@ class Course:
         due.subtract(self._names(operation, args, write.sets) if operation.is_commit else names)
         return True
 
+    def requests_for(self, write: WriteAttempt) -> list[str]:
+        """Return the outcomes of the parallel tool calls that have the values of a write in their arguments.
+
+        `set_status(status="solved")` makes its step, although `issue_credit` has just failed beside it.
+        """
+        stretch = self.stretch_at(write.position)
+        if not stretch.is_parallel or not write.sets:
+            return []
+        outcomes: dict[int, str] = {}
+        for event in self._history.events[stretch.began : stretch.ended + 1]:
+            if isinstance(event, ToolRequested):
+                if all(change.after in event.args.values() for change in write.sets):
+                    outcomes[event.step] = "unknown"
+            elif isinstance(event, ToolReturned) and event.step in outcomes:
+                outcomes[event.step] = event.outcome
+        return list(outcomes.values())
+
     def has_started_again(self, position: int) -> bool:
         """Return whether the saga has reacted to the latest failure by repeating its work.
 

@@ -150,8 +150,11 @@ class _Judge:
         sets_back = bool(matches) and has_change
         if not sets_back and course.has_started_again(position) and self._repeats_step(write):
             return True
-        if matches:
-            return course.may_set_back(position)
+        requests = course.requests_for(write)
+        if matches:  # a rollback may set the value of a tool call that it has kept from running
+            return course.may_set_back(position) or ("ok" in requests and not is_rolling_back)
+        if requests:
+            return True
         return not course.is_after_failure(position) and not self._is_in_rollback(write)
 
     def _repeats_step(self, write: WriteAttempt) -> bool:
