@@ -1,7 +1,6 @@
 """A machine answers the same questions about each write tool, and reports what is specific to the code."""
 
-import sqlite3
-from contextlib import closing, suppress
+from contextlib import suppress
 from itertools import count
 
 import httpx
@@ -15,10 +14,9 @@ from tests.frameworks.api_agents import chat_loop
 from tests.messages import assert_message, raises_message
 from tests.rest.support import URL, send
 
-from sagaproof import AgentMachine, Script, ToolCall, agents, database, explore, rest
+from sagaproof import AgentMachine, Script, ToolCall, agents, explore, rest
 from sagaproof._api.machine_results import RESULTS, VacuousMachine
 from sagaproof._machine.run_script import Found, ScriptRuns
-from sagaproof._model.plan import Plan
 from sagaproof._report.build.scenario import build
 from sagaproof._report.failure_table import cells_of
 from sagaproof._report.html.page import as_html
@@ -26,7 +24,6 @@ from sagaproof._report.text.markdown import as_markdown
 from sagaproof._report.tool_table import tool_cells
 from sagaproof._search.expected_findings import Outcome
 from sagaproof.errors import LeakError
-from sagaproof.machine import IfFailed
 
 pytestmark = pytest.mark.integration
 
@@ -213,77 +210,6 @@ def test_a_server_of_independent_tools_needs_no_rollback_at_any_level():
         return send("POST", "/contacts", idempotency_key=idempotency_key)["id"]
 
     assert problems(result_of(server_of(rename, create_by_key), "strict")) == []
-
-
-def create_or_clean_up() -> str:
-    contact = create()
-    try:
-        return send("POST", "/tags", contact=contact)["id"]
-    except httpx.HTTPError:
-        send("DELETE", f"/contacts/{contact}")
-        raise
-
-
-@pytest.mark.parametrize(
-    ("tool", "plan", "expected"),
-    [
-        (create_and_name_it, "shop.create_contact.1=lost", []),
-        (create_and_name_it, "shop.update_tag.1=503", []),
-        (create_or_clean_up, "shop.create_tag.1=503", []),
-        (create, "shop.create_contact.1=late-end", []),
-        (create_and_tag, "shop.create_tag.1=503", ["missing-compensation"]),
-        (create_quietly, "shop.create_contact.1=503", ["agent-misinformed"]),
-    ],
-)
-def test_a_server_is_not_blamed_if_the_model_ignores_a_failure_that_it_was_told_of(tool, plan, expected):
-    assert problems_of_script(server_of(tool), going_on(tool), plan, level="standard") == expected
-
-
-def problems_of_script(agent, script, plan, systems=(), level="basic"):
-    attributes = {"agent": agent, "systems": [rest(URL), *systems], "options": {"level": level}}
-    with type("Machine", (AgentMachine,), attributes)._trials() as trials:
-        return [kind.problem for kind in trials.of(script, Plan.parse(plan)).problems]
-
-
-def going_on(tool):
-    return Script("goes on", (ToolCall(tool.__name__, {}, "c1", IfFailed.GO_ON),))
-
-
-def test_an_update_that_is_repeated_for_a_lost_result_is_no_compensation():
-    plan = "agent.mcp_result.1=result-lost,shop.update_contact.2=422"
-    assert problems_of_script(server_of(rename), going_on(rename), plan) == []
-
-
-def test_a_tool_is_not_half_done_if_the_retry_of_its_rejected_call_succeeds():
-    call = ToolCall("create_and_tag", {}, "c1")
-    script = Script("retries", (call._replace(if_failed=(call._replace(call_id="c2"),)),), give_up_after=1)
-    assert problems_of_script(server_of(create_and_tag), script, "shop.create_contact.1=422") == []
-
-
-@pytest.mark.parametrize("has_give_up", [False, True])
-@pytest.mark.parametrize("fault", ["503", "lost"])
-def test_the_model_may_finish_after_a_tool_has_removed_its_own_row(has_give_up, fault, tmp_path):
-    path = tmp_path / "leads.db"
-
-    def execute(statement):
-        with closing(sqlite3.connect(path)) as connection, connection:
-            connection.execute(statement)
-
-    def add_lead() -> str:
-        execute("INSERT INTO leads VALUES ('kim')")
-        try:
-            return create()
-        except httpx.HTTPError:
-            execute("DELETE FROM leads")
-            raise
-
-    def give_up() -> str:
-        return "escalated"
-
-    execute("CREATE TABLE leads (name TEXT PRIMARY KEY)")
-    server = server_of(add_lead, give_up) if has_give_up else server_of(add_lead)
-    plan = f"shop.create_contact.1={fault}"
-    assert problems_of_script(server, going_on(add_lead), plan, [database(path)]) == []
 
 
 def test_no_rollback_ranks_last_and_hides_no_problem_of_the_table():

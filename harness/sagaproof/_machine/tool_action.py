@@ -141,6 +141,8 @@ class ToolAction(Consequences):
         again = [call for call in self.history.calls if call.arrivals[-1].position >= began]
         writes = [call for call in again if call.operation.writes]
         outcome = Outcome.SAME if self.last_ending.claim is Claim.COMPLETED else Outcome.FAILURE
+        if outcome is Outcome.FAILURE and any(call.arrivals[-1].called.fault for call in again):
+            return None  # the fault has lasted, so nothing shows how the tool fares once it is over
         made = Counter(call.operation.full for call in writes if call.ok)
         refused = next((call.operation.full for call in writes if not call.ok), "")
         return Rerun(outcome, made, [call.first.key for call in writes], refused)

@@ -24,8 +24,8 @@ from sagaproof._words import is_id_field, is_status_field
 
 _DIGITS: Final = 9
 
-_Tables = Container[tuple[str, str]]
-"""Tables by their system and name."""
+_Places = Container[tuple[str, ...]]
+"""Tables by their system and name, and single rows by these and their key."""
 
 
 class _Row(NamedTuple):
@@ -45,6 +45,10 @@ class _Row(NamedTuple):
     @property
     def name(self) -> str:
         return f"{self.info.system}.{self.info.name}[{self.key}]"
+
+    def is_in(self, places: _Places) -> bool:
+        table = (self.info.system, self.info.name)
+        return table in places or (*table, self.key) in places
 
     @property
     def first_writer(self) -> int:
@@ -237,7 +241,7 @@ def _beyond(rows: list[_Row], others: list[_Row]) -> list[_Row]:
     return extra
 
 
-def compare_with_fault_free(history: History, ignored: _Tables = ()) -> Verdict:
+def compare_with_fault_free(history: History, ignored: _Places = ()) -> Verdict:
     """Check the business rows of a completed run, unless the saga has left some of its work for later."""
     fault_free = history.twin or history
     if (
@@ -260,7 +264,7 @@ def rows_differ(history: History) -> bool:
 
 
 def compare_rows(
-    history: History, other: History, name: str, *, unwritten: str = "", ignored: _Tables = ()
+    history: History, other: History, name: str, *, unwritten: str = "", ignored: _Places = ()
 ) -> Verdict:
     """Check the business rows against the run `name`. `unwritten` is the reason if no commit is to blame."""
     mismatch = _first_mismatch(history, other, name, ignored)
@@ -275,12 +279,12 @@ def compare_rows(
 
 
 def _first_mismatch(
-    history: History, other: History, name: str, ignored: _Tables = ()
+    history: History, other: History, name: str, ignored: _Places = ()
 ) -> tuple[str, Call | None] | None:
     """Describe the first business row that differs from the run `name`, with the commit to blame."""
     ours, theirs = _with_references([history, other])
-    more = [row for row in _beyond(ours, theirs) if (row.info.system, row.info.name) not in ignored]
-    fewer = [row for row in _beyond(theirs, ours) if (row.info.system, row.info.name) not in ignored]
+    more = [row for row in _beyond(ours, theirs) if not row.is_in(ignored)]
+    fewer = _beyond([row for row in theirs if not row.is_in(ignored)], ours)
     for row in more:
         wanted = next((one for one in fewer if _place(one) == _place(row)), None)
         field, text = _contrast(row, wanted, name)

@@ -46,9 +46,10 @@ class RowsMatchOutcome(Builtin):
         if any(map(self.policy.tolerates, fates_of(history).missing)):
             return HELD  # the rows may say that the lost call is still to be made
         duplicates = [one for one in history.commits if self.policy.tolerates(fates_of(history).of(one))]
-        incomparable = [*duplicates, *Abandonment(history).forgone()]
-        ignored = {(commit.system, row.table) for commit in incomparable for row in commit.changes}
-        return compare_with_fault_free(history, ignored=ignored)
+        tables = {(commit.system, row.table) for commit in duplicates for row in commit.changes}
+        forgone = Abandonment(history).forgone()
+        rows = {(commit.system, row.table, row.key) for commit in forgone for row in commit.changes}
+        return compare_with_fault_free(history, ignored=tables | rows)
 
     def _judge_failure(self, history: History) -> Verdict:
         is_denied = history.claim in {Claim.COMPENSATED, Claim.REFUSED}

@@ -40,8 +40,9 @@ def missing_effects(history: History) -> tuple[Fate, ...]:
     )
     if lacking:
         lacking -= _requested_after_end(fault_free)
-        lacking -= Counter(map(fault_free.meaning, Abandonment(history).forgone()))
-        lacking -= _done_by_another_writer(history, fault_free)
+        forgone = Abandonment(history).forgone()
+        lacking -= Counter(map(fault_free.meaning, forgone))
+        lacking -= _found_in_place(history, fault_free, forgone)
         # A union and not a sum, because a vendor's mailing can be in both.
         lacking -= _done_in_parts(history, fault_free) | completed_mailings(history, fault_free)
     missing = []
@@ -84,26 +85,34 @@ def _escalated_later(history: History, fault_free: History) -> Counter[Hashable]
     return escalated
 
 
-def _done_by_another_writer(history: History, fault_free: History) -> Counter[Hashable]:
-    """Return the fault-free effects whose calls succeeded here, but found the change already made."""
+def _found_in_place(history: History, fault_free: History, forgone: list[Effect]) -> Counter[Hashable]:
+    """Return the fault-free effects whose calls succeeded here, but found the change already made.
+
+    Another writer may have made it. Or it was never lost, since a `forgone` effect has not overwritten it.
+    """
     done: Counter[Hashable] = Counter()
-    since = next((at for at, event in enumerate(history.events) if isinstance(event, ConcurrentWrite)), None)
-    if since is None:
-        return done
+    concurrent = (at for at, event in enumerate(history.events) if isinstance(event, ConcurrentWrite))
+    since = next(concurrent, len(history.events))
+    overwritten = {row for effect in forgone for row in _rows_of(effect)}
     for call in history.calls:
         last = call.arrivals[-1]
         # With a fault, a success without an effect may be the fault's doing.
-        if not call.ok or call.effects or last.position <= since or last.called.fault is not None:
+        if not call.ok or call.effects or last.called.fault is not None:
             continue
         meanings = set()
         for effect in fault_free.standing:
-            if (
+            is_same_request = (
                 effect.full == call.operation.full
                 and fault_free.calls[effect.call].first.args == call.first.args
-            ):
+            )
+            if is_same_request and (last.position > since or not overwritten.isdisjoint(_rows_of(effect))):
                 meanings.add(fault_free.meaning(effect))
         done.update(meanings)
     return done
+
+
+def _rows_of(effect: Effect) -> list[tuple[str, str, str]]:
+    return [(effect.system, change.table, change.key) for change in effect.changes]
 
 
 def _done_in_parts(history: History, fault_free: History) -> Counter[Hashable]:
