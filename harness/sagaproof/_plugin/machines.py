@@ -55,7 +55,7 @@ def _lines(result: Mapping[str, Any], campaign: CampaignSummary, *, verbose: boo
     if count:
         found += f" at level {result['level']}"
     found = {"error": "harness error", "incomplete": "incomplete"}.get(status, found)
-    effort = f"{plural(result['examples'], 'example')} in {plural(result['runs'], 'run')}"
+    effort = f"{plural(result['examples'], 'example')} in {plural(campaign['runs'], 'run')}"
     yield "; ".join([f"{result['name']}  {effort}: {found}", *_shortfalls(campaign, verbose=verbose)])
     yield from (f"  {line}" for line in campaign["tools"])
     limit = 0 if campaign["failed"] else MESSAGES_MAX  # the problems come first
