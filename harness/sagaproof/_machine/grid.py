@@ -87,13 +87,16 @@ class Grid:
         self._run_each(usual.script, [*map(_plainest_failure, steps[:1]), *of_model[:1]])
 
     def go_on_after_pivot(self, usual: History) -> None:
-        """Reject the pivot of a script and go on. An agent may allow a later step only then."""
+        """Let the pivot of a script be rejected or time out, and go on.
+
+        An agent may allow a later step only after the rejection, or after it has looked the pivot up.
+        """
         visits = visits_of(usual)
         for place in self._places(usual):
             visit = visits[place.point]
             if visit.target.where.position == "pivot" and visit.turn is not None:
                 if (script := self._reactions.going_on(usual.script, visit.turn)) is not None:
-                    self._run_each(script, [_plainest_failure(place)])
+                    self._run_each(script, [_plainest_failure(place), *_lasting_timeout(place)])
                 return
 
     def _places(self, usual: History) -> list[Place]:
@@ -246,6 +249,10 @@ def _parent(
 
 def _plainest_failure(place: Place) -> Injection:
     return (place.plain_failures or place.fitting)[0]
+
+
+def _lasting_timeout(place: Place) -> list[Injection]:
+    return [one for one in place.fitting if one.fault == "timeout" and one.times == ALL]
 
 
 def _attempts_of_failed_tool(history: History, point: Point) -> int:

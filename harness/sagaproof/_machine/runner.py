@@ -92,7 +92,7 @@ class _Search:
         # `sagaproof keep` generates nothing, but needs the problems that the same runs show every time.
         self._is_systematic = Phase.generate in how.phases
         self._reactions = _reactions_of(machine)
-        self._sequences = Sequences(session, gives_up=self._reactions.gives_up)
+        self._sequences = Sequences(session, self._reactions)
         self._sequence_runs: dict[str, list[History]] = {}
         session.stops_at_first = session.trials.settings.fail_fast or not how.report_multiple_bugs
         self._raised: dict[Kind, Violation] = {}
@@ -206,6 +206,8 @@ class _Search:
             self._count(sequences.others_between_steps)
             for history in self._count(sequences.after_pivots):
                 grid.go_on_after_pivot(history)
+            if self._reactions.varies_arguments:
+                self._count(sequences.invalid_calls)
         grid.fill()
         if session.has_rollback and not had_rollback:
             self._fill(grid)

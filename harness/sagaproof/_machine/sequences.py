@@ -6,11 +6,12 @@ points at which `grid.py` then injects faults.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from typing import Final
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
 
-from sagaproof._machine.arguments import ResultField
+from sagaproof._machine.arguments import UNKNOWN, ResultField, Signature
 from sagaproof._machine.live_run import LiveRun
+from sagaproof._machine.reactions import Reactions
 from sagaproof._machine.session import Session
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
@@ -24,12 +25,12 @@ _STACK_WITHOUT_ROLLBACK: Final = 1
 class Sequences:
     """Makes the runs. Begin with `stacks`, from which the others learn the tools.
 
-    If the model `gives_up`, it does so at the end of the runs that are meant to be unwound.
+    If the model may give up, it does so at the end of the runs that are meant to be unwound.
     """
 
-    def __init__(self, session: Session, *, gives_up: bool) -> None:
+    def __init__(self, session: Session, reactions: Reactions) -> None:
         self._session = session
-        self._gives_up = gives_up
+        self._gives_up, self._retries = reactions.gives_up, reactions.retries
         self._steps: list[str] = []
         """The reversible writes that have succeeded, and the reads that they need, in order."""
         self._pivots: list[str] = []
@@ -99,6 +100,38 @@ class Sequences:
                 earlier = [self._neighbour(tool, -1)] if self._steps else []
                 yield self._run([*earlier, pivot, tool], gives_up=self._gives_up)
 
+    def invalid_calls(self) -> Iterator[History]:
+        """Call each tool with an unknown id, and again if that fails: after a step, and after a pivot.
+
+        Such a call fails without a fault, so the level's faults are left for the retry, and for what an agent
+        does after a pivot that it got wrong.
+        """
+        invalid: dict[str, Mapping[str, Any]] = {}
+        for tool in self._tools:
+            if args := _unknown_id(self._session.vocabulary.tools[tool]):
+                history = self._run_with_invalid([tool], {tool: args})
+                yield history
+                if not history.smooth:
+                    invalid[tool] = args
+        for pivot in self._pivots[:1]:
+            for tool in self._tools:
+                if tool in invalid and tool != pivot:
+                    yield self._run_with_invalid([pivot, tool], {tool: invalid[tool]})
+                if pivot in invalid:
+                    yield self._run_with_invalid([pivot, tool], {pivot: invalid[pivot]})
+                if pivot in invalid and tool in invalid and tool != pivot:
+                    yield self._run_with_invalid([pivot, tool], invalid)
+
+    def _run_with_invalid(self, tools: Sequence[str], invalid: Mapping[str, Mapping[str, Any]]) -> History:
+        """Call tools after a step, with the `invalid` arguments of each, and retry the last if it fails."""
+        session = self._session
+        run = _run_of(session, [self._neighbour(tools[-1], -1)] if self._steps else [])
+        for tool in tools:
+            call_towards(session, run, tool, invalid.get(tool))
+        if self._retries and (failed := run.failed_call) is not None and run.can_call(failed.tool):
+            run.retry(run.draft.new_call(failed.tool, failed.args, tolerant=True))
+        return _ended(session, run, gives_up=self._gives_up)
+
     def repeated_values(self) -> Iterator[History]:
         """Let each tool that updates an object set a value, then another, and then the first one again.
 
@@ -129,6 +162,14 @@ class Sequences:
         return _ended(self._session, _run_of(self._session, tools), gives_up=gives_up)
 
 
+def _unknown_id(signature: Signature) -> dict[str, Any]:
+    """Return the first required argument that may be an unknown id, with that value."""
+    for name, argument in signature.items():
+        if UNKNOWN in argument.values and not argument.is_optional:
+            return {name: UNKNOWN}
+    return {}
+
+
 def _run_of(session: Session, tools: Sequence[str]) -> LiveRun:
     run = session.start_run()
     for tool in tools:
@@ -141,13 +182,20 @@ def _ended(session: Session, run: LiveRun, *, gives_up: bool) -> History:
     return session.end_run()
 
 
-def call_towards(session: Session, run: LiveRun, tool: str) -> ToolCall | None:
-    """Call a tool after the handoffs and calls that it needs. Return None if it is out of reach."""
+def call_towards(
+    session: Session, run: LiveRun, tool: str, changed: Mapping[str, Any] | None = None
+) -> ToolCall | None:
+    """Call a tool after the handoffs and calls that it needs. Return None if it is out of reach.
+
+    It gets its most plausible arguments, apart from the `changed` ones.
+    """
     choices = session.choices
     for _ in range(_STACK_MAX):
         name, args = choices.next_call_towards(tool, run)
         if not (choices.is_ready(name, run) and run.can_call(name) and run.reach(name)):
             break
+        if name == tool and changed:
+            args = {**args, **changed}
         call = run.draft.new_call(name, choices.with_references((name, args), run))
         run.take_turn(call)
         if name == tool:

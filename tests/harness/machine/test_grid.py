@@ -1,16 +1,17 @@
 """A machine that passes has tried every cell of its grid, and one that fails ends soon."""
 
 import itertools
+from collections import defaultdict
 from contextlib import suppress
 
 import pytest
 from hypothesis import Phase, seed, settings
-from tests.harness.machine.mutants import MUTATIONS, Rejected, Support, logging_pids, machine_of
+from tests.harness.machine.mutants import MUTATIONS, REQUESTS, Rejected, Support, logging_pids, machine_of
 from tests.harness.machine.till import Seller, Till
 from tests.messages import assert_any_message
 from tests.seeds import soak_seeds
 
-from sagaproof import AgentMachine
+from sagaproof import AgentMachine, Script, ToolCall
 from sagaproof._api.machine_results import RESULTS
 from sagaproof._api.machine_settings import Invocation, invoked
 from sagaproof._api.options import Options
@@ -77,6 +78,50 @@ def test_only_the_limits_of_the_level_make_a_cell_unreachable(passed):
 @pytest.mark.parametrize("seeded", [2, *soak_seeds(4)])
 def test_the_covered_cells_do_not_depend_on_the_seed(passed, seeded):
     assert covered(report_of(machine_of(), examples=40, seeded=seeded)) == covered(passed)
+
+
+class Addressed(Support):
+    """Takes the customer and the recipient from the model, which may get them wrong."""
+
+    def call(self, tool, args, call_id):
+        self.args = args
+        return super().call(tool, args, call_id)
+
+    def send(self, place, key, method, url, body=None):
+        is_step = place in {("credit", False), ("reply", False)}
+        return super().send(place, key, method, url, {**body, **self.args} if is_step else body)
+
+
+def addressed_machine():
+    calls = (
+        ToolCall("credit", {"customer": "cus_7"}, "c1"),
+        ToolCall("reply", {"to": "kim@acme.test"}, "c2"),
+    )
+    attributes = {
+        "agent": Addressed,
+        "tools": {"credit": {}, "reply": {}},
+        "scripts": [Script("usual", calls)],
+    }
+    return type("Addressing", (machine_of(),), attributes)
+
+
+def test_the_cells_behind_an_invalid_argument_do_not_depend_on_the_seed():
+    planned = report_of(addressed_machine())
+    assert (planned.status, planned.cells.skipped) == ("clean", 0)
+    assert {
+        ("billing.issue_credit", "retry", "before-pivot", "429"),
+        ("billing.issue_credit", "retry", "after-pivot", "429"),
+        ("billing.reverse_credit", "retry", "after-pivot", "429"),
+    } <= covered(planned)
+    assert covered(report_of(addressed_machine(), examples=100, seeded=2)) == covered(planned)
+
+
+def test_the_model_goes_on_after_a_pivot_that_is_rejected_or_times_out(monkeypatch):
+    later_tools = defaultdict(set)
+    for history in judged_runs(machine_of(), monkeypatch):
+        *_, last = history.script.every_call()
+        later_tools[str(history.plan)].add(last.tool)
+    assert later_tools["mail.send.1=422"] == later_tools["mail.send.1=timeout/all"] == set(REQUESTS)
 
 
 def judged_runs(machine, monkeypatch, examples=1):
