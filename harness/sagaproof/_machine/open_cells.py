@@ -89,9 +89,10 @@ class OpenCells:
             is_generated,
             len(trial.plan),
             bool(trial.plan and trial.violated),  # the problem of one fault may hide that of another
+            visit.fails_anyway,
             not visit.has_earlier_step,
             visit.turn is not None and not visit.has_later_step,
-            not trial.history.smooth,  # a fault in a call that fails anyway shows little
+            not trial.history.smooth,
             len(trial.history.calls),
         )
         plain = {one.fault for one in place.plain_failures}

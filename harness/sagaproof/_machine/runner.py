@@ -206,9 +206,11 @@ class _Search:
             self._count(sequences.others_between_steps)
             for history in self._count(sequences.after_pivots):
                 grid.go_on_after_pivot(history)
-            if self._reactions.varies_arguments:
-                self._count(sequences.invalid_calls)
         grid.fill()
+        if self._reactions.calls_any_tool and self._reactions.varies_arguments:
+            # These come last, so that no cell is closed at an invalid call if a valid one reaches it.
+            self._count(sequences.invalid_calls)
+            grid.fill()
         if session.has_rollback and not had_rollback:
             self._fill(grid)
 

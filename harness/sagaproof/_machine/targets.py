@@ -48,6 +48,7 @@ class Visit(NamedTuple):
         turn: The index of the script's turn during which the run came here, or None at its beginning or end.
         has_earlier_step: Whether an earlier step is still to be compensated.
         has_later_step: Whether another tool call follows or, for a compensation, whether another came before.
+        fails_anyway: Whether the call does not succeed in this run, so that a fault there shows little.
         situation: What may lead the code to handle a failure here in another way, such as whether a rollback
             began with a failure or with `give_up`. It is None for the first attempt of a step.
     """
@@ -56,6 +57,7 @@ class Visit(NamedTuple):
     turn: int | None
     has_earlier_step: bool
     has_later_step: bool
+    fails_anyway: bool
     situation: Hashable
 
 
@@ -110,7 +112,8 @@ class _Visits:
             )
         elif event.phase is Phase.UNDO:
             situation = (self._after_fault(event), has_earlier)
-        return Visit(self._target(point), turn, has_earlier, has_later, situation)
+        fails_anyway = isinstance(event, Called) and not history.calls[event.call].ok
+        return Visit(self._target(point), turn, has_earlier, has_later, fails_anyway, situation)
 
     def _target(self, point: _Point) -> Target:
         where, owners = self._classes[point.event.point], self._owners(point)

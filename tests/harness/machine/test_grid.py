@@ -116,6 +116,19 @@ def test_the_cells_behind_an_invalid_argument_do_not_depend_on_the_seed():
     assert covered(report_of(addressed_machine(), examples=100, seeded=2)) == covered(planned)
 
 
+def test_a_cell_is_tried_with_valid_arguments_if_they_reach_it(monkeypatch):
+    machine = type("Strict", (addressed_machine(),), {"options": {"level": "strict"}})
+    customers = defaultdict(set)
+    for history in judged_runs(machine, monkeypatch):
+        for call in history.calls:
+            for attempt in call.arrivals if call.operation.name == "issue_credit" else ():
+                customers[attempt.called.point.attempt > 1, attempt.called.fault].add(
+                    call.first.args["customer"]
+                )
+    assert (True, "500-applied") in customers
+    assert all("cus_7" in tried for tried in customers.values())
+
+
 def test_the_model_goes_on_after_a_pivot_that_is_rejected_or_times_out(monkeypatch):
     later_tools = defaultdict(set)
     for history in judged_runs(machine_of(), monkeypatch):
