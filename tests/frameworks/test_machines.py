@@ -99,6 +99,10 @@ CORRECT_RUNS = {
         Script("s", (PENDING, CREDIT, (REPLY, REOPEN))),
         "",
     ),
+    "a value is set back next to a read that fails": (
+        Script("s", (PENDING, (MISSING._replace(if_failed=IfFailed.GO_ON), REOPEN))),
+        "",
+    ),
     "a crash loses the failure of a read": (
         Script("s", ((MISSING, CREDIT),), after_restart=(READ,)),
         "journal.append.2=crash-after",

@@ -95,11 +95,16 @@ class Refused(Support):
     def refund(self, key):
         return self.direct.billing.issue_credit(customer="nobody", amount=100, key=key)
 
+    def hold(self, key):
+        return self.status("pending", key)
+
 
 @pytest.mark.parametrize("earlier", [(), (ToolCall("status", {"to": "solved"}, "c1"),)])
-@pytest.mark.parametrize("to", ["open", "pending"])
-def test_an_update_is_a_step_although_another_call_of_its_turn_has_failed(earlier, to):
-    turn = (ToolCall("refund", {}, "c2", IfFailed.GO_ON), ToolCall("status", {"to": to}, "c3"))
+@pytest.mark.parametrize(
+    ("tool", "args"), [("status", {"to": "open"}), ("status", {"to": "pending"}), ("hold", {})]
+)
+def test_an_update_is_a_step_although_another_call_of_its_turn_has_failed(earlier, tool, args):
+    turn = (ToolCall("refund", {}, "c2", IfFailed.GO_ON), ToolCall(tool, args, "c3"))
     script = Script("parallel", (*earlier, turn), give_up_after=len(earlier) + 1)
     attributes = {"agent": Refused, "set_up": staticmethod(set_up), "scripts": [script]}
     with type("Machine", (AgentMachine,), attributes)._trials() as trials:

@@ -69,6 +69,17 @@ def has_failed(events: Sequence[Event], began: int, until: int) -> bool:
     return False
 
 
+def untroubled_maker(events: Sequence[Event], position: int) -> int | None:
+    """Return the step that alone can have made the attempt at a position, unless it has met a failure."""
+    attempt = events[position]
+    assert isinstance(attempt, Called)
+    makers = _requests_at(events, position, attempt)
+    if len(makers) != 1:
+        return None
+    ((began, request),) = makers.items()
+    return None if has_failed(events, began, position) else request.step
+
+
 def is_requested_undo(events: Sequence[Event], undo: Call, target: Call) -> bool:
     """Return whether an undo is an ordinary step that the model chose, such as deleting its own comment.
 

@@ -26,6 +26,7 @@ from sagaproof._model.masking import mask
 from sagaproof._model.operation import MCP_RESULT, EffectClass, Operation
 from sagaproof._model.point import Phase
 from sagaproof._model.timestamps import without_timestamps
+from sagaproof._model.tool_calls import untroubled_maker
 from sagaproof._model.updates.writes import WriteAttempt, request_of
 
 _BOUNDS: Final = frozenset({ToolRequested, ToolReturned, Died, Restarted, Redelivered})
@@ -96,20 +97,23 @@ class Course:
         return True
 
     def requests_for(self, write: WriteAttempt) -> list[str]:
-        """Return the outcomes of the parallel tool calls that have the values of a write in their arguments.
+        """Return the outcomes of the parallel tool calls whose own work a write is.
 
-        `set_status(status="solved")` makes its step, although `issue_credit` has just failed beside it.
+        `set_status(status="solved")` makes its step, although `issue_credit` has just failed beside it. The
+        arguments show that. A tool such as `reopen()` has to be the only possible maker, and to succeed.
         """
-        stretch = self.stretch_at(write.position)
-        if not stretch.is_parallel or not write.sets:
+        stretch, events = self.stretch_at(write.position), self._history.events
+        if not stretch.is_parallel:
             return []
+        maker = untroubled_maker(events, write.position)
         outcomes: dict[int, str] = {}
-        for event in self._history.events[stretch.began : stretch.ended + 1]:
+        for event in events[stretch.began : stretch.ended + 1]:
             if isinstance(event, ToolRequested):
-                if all(change.after in event.args.values() for change in write.sets):
+                if write.sets and all(change.after in event.args.values() for change in write.sets):
                     outcomes[event.step] = "unknown"
-            elif isinstance(event, ToolReturned) and event.step in outcomes:
-                outcomes[event.step] = event.outcome
+            elif isinstance(event, ToolReturned):
+                if event.step in outcomes or (event.step == maker and event.outcome == "ok"):
+                    outcomes[event.step] = event.outcome
         return list(outcomes.values())
 
     def has_started_again(self, position: int) -> bool:
