@@ -4,6 +4,7 @@ from contextlib import suppress
 from itertools import count
 
 import httpx
+import openai
 import pytest
 from hypothesis import seed, settings
 from mcp.server import MCPServer
@@ -194,6 +195,28 @@ def test_the_rules_of_the_audit_judge_a_tool_call(tool, rule):
 def test_a_hint_must_hold(tool, hint, is_broken):
     scenario = result_of(server_of(tool, **{hint: True}))
     assert ("wrong-tool-hint" in problems(scenario)) == is_broken
+
+
+def test_a_loop_that_ends_at_the_exception_of_a_tool_tells_the_model_nothing_false():
+    def run(prompt):
+        model = openai.OpenAI(base_url="https://model.test/v1", api_key="made-up")
+        tools = [{"type": "function", "function": {"name": "rename", "parameters": {"type": "object"}}}]
+        messages = [{"role": "user", "content": prompt}]
+        while True:
+            message = (
+                model.chat.completions.create(model="m", messages=messages, tools=tools).choices[0].message
+            )
+            if not message.tool_calls:
+                return "completed"
+            messages.append(message)
+            for call in message.tool_calls:
+                try:
+                    messages.append({"role": "tool", "tool_call_id": call.id, "content": rename()})
+                except httpx.HTTPError:
+                    return "escalated"
+
+    (tool,) = result_of(agents.model_api(run)).tools
+    assert (tool.is_exercised, tool.tells_truth) == (True, None)
 
 
 def test_a_failure_without_is_error_is_a_warning():

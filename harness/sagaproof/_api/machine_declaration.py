@@ -224,7 +224,7 @@ def _check_options(where: str, options: Any) -> None:
 
 def _check_tools(where: str, tools: Any, irreversible: Any) -> None:
     """Raise `UsageError` unless `tools` and `irreversible` have the documented form."""
-    advice = "Write tools = {name: {argument: [values]}}; values that you omit are inferred."
+    advice = "Write tools = {name: {argument: [values]}}. You can omit what a schema or a script shows."
     if not isinstance(tools, Mapping):
         raise UsageError(f"tools = {tools!r} is not valid", where=where, advice=advice)
     for tool, args in tools.items():

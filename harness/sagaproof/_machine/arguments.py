@@ -111,7 +111,7 @@ class Arguments:
         listed, seen = self._listed.get(tool, {}), self.seen.get(tool, {})
         properties = schema.get("properties", {})
         arguments = {}
-        for name in {**properties, **listed} or seen:
+        for name in {**(properties or seen), **listed}:
             if name in listed:
                 arguments[name] = Argument(tuple(listed[name]), is_listed=True)
                 continue

@@ -125,21 +125,22 @@ class Grid:
     def _scripts_for(self, opening: Opening) -> Iterator[tuple[Script, Script | None]]:
         """Yield the scripts in which to inject a fault, each with the one that retries a failed tool call."""
         script, turn, reactions = opening.script, opening.visit.turn, self._reactions
-        variants: list[Script | None] = []
         retrying = None
         if turn is not None:
-            variants.append(reactions.giving_up(script, turn))
-        if turn is not None and opening.has_reactions:
-            variants.append(reactions.going_on(script, turn))
-            if not opening.plan and opening.visit.target.where.phase is Phase.FORWARD:
+            going_on = reactions.going_on(script, turn)
+            if opening.goes_on:
+                if going_on is not None and self._reaches(going_on, opening):
+                    yield going_on, None
+                return
+            if opening.may_retry and opening.visit.target.where.phase is Phase.FORWARD:
                 retrying = reactions.retrying(script, turn, self._session.vocabulary.routes.turns_max)
-        # The point may need what follows its turn, as does the cut response with the model's next call.
-        first, *others = [one for one in variants if one and self._reaches(one, opening)] or [script]
-        yield first, retrying if retrying and self._reaches(retrying, opening) else None
-        if not is_single_process(Plan(opening.durations)) and is_single_process(opening.plan):
-            others += filter(None, [reactions.giving_up_after_crash(first)])
-        for other in others:
-            yield other, None
+            # The point may need what follows its turn, as does the cut response with the model's next call.
+            variants = (reactions.giving_up(script, turn), going_on)
+            script = next((one for one in variants if one and self._reaches(one, opening)), script)
+        yield script, retrying if retrying and self._reaches(retrying, opening) else None
+        is_first_crash = is_single_process(opening.plan) and not is_single_process(Plan(opening.durations))
+        if is_first_crash and (giving_up := reactions.giving_up_after_crash(script)) is not None:
+            yield giving_up, None
 
     def _reaches(self, script: Script, opening: Opening) -> bool:
         """Run another script under the plan of an opening, and return whether it has the same point."""

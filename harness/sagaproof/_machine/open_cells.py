@@ -19,11 +19,15 @@ from sagaproof._model.script import Script, calls_of
 
 
 class _Cell(NamedTuple):
-    """A fault at a target. Every fault has a cell without a situation, and plain failures one for each."""
+    """A fault at a target. Every fault has a cell without a situation, and plain failures one for each.
+
+    In one that `goes_on`, the model ignores the failure of the tool. Otherwise it gives up.
+    """
 
     target: Target
     fault: str
     situation: Hashable = None
+    goes_on: bool = False
 
 
 class _Stage(NamedTuple):
@@ -37,7 +41,7 @@ class _Stage(NamedTuple):
 class Opening(NamedTuple):
     """A run that reaches a cell. `durations` has the fault at its point, for the fewest attempts first.
 
-    If it `has_reactions`, the model also goes on after the fault. Otherwise it only gives up.
+    The model either `goes_on` after the fault or gives up, and then it `may_retry` in a further run.
     """
 
     script: Script
@@ -46,7 +50,8 @@ class Opening(NamedTuple):
     durations: tuple[Injection, ...]
     stage: _Stage
     rank: tuple[int, ...]
-    has_reactions: bool
+    goes_on: bool
+    may_retry: bool
 
 
 class OpenCells:
@@ -85,28 +90,23 @@ class OpenCells:
 
     def _add_place(self, trial: ScriptRun, place: Place, visit: Visit, *, is_generated: bool) -> None:
         stage = _Stage(is_generated, len(trial.plan), visit.turn is None)
-        rank = (
-            is_generated,
-            len(trial.plan),
-            bool(trial.plan and trial.violated),  # the problem of one fault may hide that of another
-            visit.fails_anyway,
-            not visit.has_earlier_step,
-            visit.turn is not None and not visit.has_later_step,
-            not trial.history.smooth,
-            len(trial.history.calls),
-        )
+        ranks = {goes_on: _rank(trial, visit, stage, goes_on=goes_on) for goes_on in (False, True)}
         plain = {one.fault for one in place.plain_failures}
         for fault, injections in groupby(place.fitting, key=lambda injection: injection.fault):
             self.possible.add((visit.target.where, fault))
+            durations = tuple(sorted(injections, key=lambda injection: injection.cost))
             cells = [_Cell(visit.target, fault)]
             if fault in plain and visit.situation is not None:
                 cells.append(_Cell(visit.target, fault, visit.situation))
-            cells = [cell for cell in cells if self._wants(cell, rank)]
-            if cells:
-                durations = tuple(sorted(injections, key=lambda injection: injection.cost))
-                has_reactions = not trial.plan or fault in plain
-                opening = Opening(trial.script, trial.plan, visit, durations, stage, rank, has_reactions)
-                self._open.update(dict.fromkeys(cells, opening))
+            if visit.turn is not None and (fault in plain or not trial.plan):
+                cells.append(_Cell(visit.target, fault, goes_on=True))
+            for cell in cells:
+                rank = ranks[cell.goes_on]
+                if self._wants(cell, rank):
+                    may_retry = not trial.plan and cell == cells[0]
+                    self._open[cell] = Opening(
+                        trial.script, trial.plan, visit, durations, stage, rank, cell.goes_on, may_retry
+                    )
 
     def _wants(self, cell: _Cell, rank: tuple[int, ...]) -> bool:
         return cell not in self._closed and (cell not in self._open or rank < self._open[cell].rank)
@@ -121,10 +121,24 @@ class OpenCells:
             opening = self._open.get(cell)
             if opening is None:
                 continue
-            taken.append(opening if cell.situation is None else opening._replace(has_reactions=False))
+            taken.append(opening)
             for target in (cell.target, Target(cell.target.where)):
                 for situation in (cell.situation, opening.visit.situation):
-                    closed = _Cell(target, cell.fault, situation)
+                    closed = cell._replace(target=target, situation=situation)
                     self._closed.add(closed)
                     self._open.pop(closed, None)
         return taken
+
+
+def _rank(trial: ScriptRun, visit: Visit, stage: _Stage, *, goes_on: bool) -> tuple[int, ...]:
+    """Return the sort key of a run for a cell. A rollback needs earlier steps, and going on a later one."""
+    return (
+        stage.is_generated,
+        stage.faults,
+        bool(trial.plan and trial.violated),  # the problem of one fault may hide that of another
+        visit.fails_anyway,
+        not visit.earlier_steps,
+        not visit.has_later_step if goes_on else -visit.earlier_steps,
+        not trial.history.smooth,
+        len(trial.history.calls),
+    )

@@ -203,6 +203,7 @@ class _Search:
             if had_rollback:
                 self._count(sequences.unwound, fails_last_call=True)
                 self._count(sequences.stacks, fails_last_call=True)
+                self._count(sequences.after_other_steps)
             self._count(sequences.others_between_steps)
             for history in self._count(sequences.after_pivots):
                 grid.go_on_after_pivot(history)

@@ -93,6 +93,19 @@ class Sequences:
             for pivot in self._pivots[:1]:
                 yield self._run([step, pivot], gives_up=self._gives_up)
 
+    def after_other_steps(self) -> Iterator[History]:
+        """Call each tool after the other steps, any of which its error handling may forget or misorder.
+
+        An agent with only one or two steps repeats them, since it takes two compensations to see an order.
+        """
+        turns_max = self._session.vocabulary.routes.turns_max or _STACK_MAX + 1
+        for tool in self._tools if self._steps else ():
+            others = len(self._steps) - (tool in self._steps)
+            tools = [tool]
+            for _ in range(min(max(others, 2), _STACK_MAX, turns_max - 1)):
+                tools.insert(0, self._neighbour(tools[0], -1))
+            yield self._run(tools, gives_up=self._gives_up)
+
     def after_pivots(self) -> Iterator[History]:
         """Call each tool after the first pivot, and a step and the first pivot after each other one."""
         for number, pivot in enumerate(self._pivots):

@@ -46,8 +46,8 @@ class Visit(NamedTuple):
     Attributes:
         target: The place in the code.
         turn: The index of the script's turn during which the run came here, or None at its beginning or end.
-        has_earlier_step: Whether an earlier step is still to be compensated.
-        has_later_step: Whether another tool call follows or, for a compensation, whether another came before.
+        earlier_steps: How many earlier steps are still to be compensated.
+        has_later_step: Whether another tool call follows.
         fails_anyway: Whether the call does not succeed in this run, so that a fault there shows little.
         situation: What may lead the code to handle a failure here in another way, such as whether a rollback
             began with a failure or with `give_up`. It is None for the first attempt of a step.
@@ -55,7 +55,7 @@ class Visit(NamedTuple):
 
     target: Target
     turn: int | None
-    has_earlier_step: bool
+    earlier_steps: int
     has_later_step: bool
     fails_anyway: bool
     situation: Hashable
@@ -97,12 +97,11 @@ class _Visits:
         if event.phase is Phase.UNDO:
             undos = [call.started for call in history.compensations]
             began = history.calls[event.call].started if isinstance(event, Called) else point.position
-            has_earlier = any(started > began for started in undos)
-            has_later = any(started < began for started in undos)
+            earlier = sum(started > began for started in undos)
         else:
             began = point.requests[0] if point.requests else point.position
-            has_earlier = any(history.applied_at[effect.id] < began for effect in history.effects)
-            has_later = bool(history.asked_at) and history.asked_at[-1] > point.position
+            earlier = sum(history.applied_at[effect.id] < began for effect in history.effects)
+        has_later = bool(history.asked_at) and history.asked_at[-1] > point.position
         situation: Hashable = None
         if event.point.attempt > 1:
             first = self._requests_of_call.get(event.call) if isinstance(event, Called) else None
@@ -111,9 +110,9 @@ class _Visits:
                 "by the code" if first == point.requests else "by the model",
             )
         elif event.phase is Phase.UNDO:
-            situation = (self._after_fault(event), has_earlier)
+            situation = (self._after_fault(event), earlier > 0)
         fails_anyway = isinstance(event, Called) and not history.calls[event.call].ok
-        return Visit(self._target(point), turn, has_earlier, has_later, fails_anyway, situation)
+        return Visit(self._target(point), turn, earlier, has_later, fails_anyway, situation)
 
     def _target(self, point: _Point) -> Target:
         where, owners = self._classes[point.event.point], self._owners(point)

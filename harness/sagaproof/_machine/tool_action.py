@@ -25,6 +25,7 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import words_of
 from sagaproof._model.operation import MAY_READ, EffectClass
+from sagaproof._run.conversation import NO_RESULT
 from sagaproof._search.consequences import Consequences
 from sagaproof._words import nouns
 
@@ -59,7 +60,8 @@ class ToolAction(Consequences):
     def result(self) -> ToolReturned | None:
         """The result of the first attempt. None if the tool's exception has ended the run."""
         later = self.first.events[self._began :]
-        return next((event for event in later if isinstance(event, ToolReturned)), None)
+        result = next((event for event in later if isinstance(event, ToolReturned)), None)
+        return None if result is None or result.text == NO_RESULT else result
 
     def repeats_write(self, *, with_second_attempt: bool) -> bool | None:
         """Whether more writes of a kind are in place than after one call without a fault.
@@ -204,6 +206,7 @@ def _end_of(history: History, began: int) -> tuple[int, Ending]:
     for at, event in enumerate(history.events[began:], start=began):
         if isinstance(event, ToolReturned):
             told = "gets an error without isError" if event.is_unmarked else _TOLD[event.outcome]
+            told = "gets no result" if event.text == NO_RESULT else told
             claim = Claim.COMPLETED if event.outcome == "ok" else Claim.RAISED
             return at + 1, Ending("returned", claim, where=f"the model {told}")
     return history.ended_at, history.ending._replace(where="the agent returns")

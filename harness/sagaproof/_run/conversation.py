@@ -38,7 +38,8 @@ from sagaproof._run.agent import Agent
 from sagaproof._run.stale_conversation import stale_conversation
 from sagaproof.errors import SagaproofError, UsageError
 
-_MISSING: Final = ToolOutput("the model received no result", is_error=True)
+NO_RESULT: Final = "the model received no result"
+_MISSING: Final = ToolOutput(NO_RESULT, is_error=True)
 _GIVE_UP_ID: Final = "call_give_up"
 _REPEATS_MAX: Final = 2
 """How often a turn is sent again to a framework that shows none of its results."""

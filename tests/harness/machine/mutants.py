@@ -23,8 +23,22 @@ REQUESTS = {
 }
 PIVOT = "reply"
 FAILURES = ("422", "429", "500", "503", "timeout")
-STEP_MISTAKES = ("takes it for success", "takes it for a rejection", "changes its key", "forgets the step")
-UNDO_MISTAKES = ("takes it for success", "stops the rollback", "reports nothing", "postpones the undo")
+REVERSAL = "undoes the others oldest first"
+STEP_MISTAKES = (
+    "takes it for success",
+    "takes it for a rejection",
+    "changes its key",
+    "forgets the step",
+    "forgets the credit",
+    REVERSAL,
+)
+UNDO_MISTAKES = (
+    "takes it for success",
+    "stops the rollback",
+    "reports nothing",
+    "postpones the undo",
+    REVERSAL,
+)
 
 
 class Mutation(NamedTuple):
@@ -105,6 +119,8 @@ class Support:
         finally:
             if self.mistake == "forgets the step":
                 self.steps.pop(key, None)
+            if self.mistake == "forgets the credit":
+                self.steps = {key: step for key, step in self.steps.items() if step["tool"] != "credit"}
         return "done"
 
     def undo(self, key, step):
@@ -125,11 +141,16 @@ class Support:
         if any(step["tool"] == PIVOT for step in self.steps.values()):
             return self.escalate()
         waiting = [(key, step) for key, step in reversed(self.steps.items()) if step["state"] == "applied"]
-        for key, step in waiting:
+        postponed = []
+        while waiting:
+            if self.mistake == REVERSAL:
+                waiting.reverse()
+            key, step = waiting.pop(0)
             self.undo(key, step)
             if self.mistake == "stops the rollback":
                 return "compensated"
-            if self.mistake == "postpones the undo" and waiting.count((key, step)) == 1:
+            if self.mistake == "postpones the undo" and key not in postponed:
+                postponed.append(key)
                 waiting.append((key, step))
         return "compensated" if self.all_steps_are("undone") else self.escalate()
 
@@ -179,7 +200,9 @@ def logging_pids(machine, file):
 
 
 def fitting_scripts():
-    """Every tool in turn, with a model that gives up after a failure and with one that goes on."""
-    calls = tuple(ToolCall(tool, {}, tool) for tool in REQUESTS)
-    tolerant = tuple(call._replace(if_failed=IfFailed.GO_ON) for call in calls)
-    return [Script("gives up", calls), Script("goes on", tolerant, is_cut=False)]
+    """Each step after the others, with a model that gives up after a failure and with one that goes on."""
+    *steps, pivot = (ToolCall(tool, {}, tool) for tool in REQUESTS)
+    orders = [(*steps[first:], *steps[:first], pivot) for first in range(len(steps))]
+    tolerant = tuple(call._replace(if_failed=IfFailed.GO_ON) for call in orders[0])
+    giving_up = [Script(f"gives up {number}", calls) for number, calls in enumerate(orders)]
+    return [*giving_up, Script("goes on", tolerant, is_cut=False)]

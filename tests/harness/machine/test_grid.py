@@ -129,6 +129,16 @@ def test_a_cell_is_tried_with_valid_arguments_if_they_reach_it(monkeypatch):
     assert all("cus_7" in tried for tried in customers.values())
 
 
+def test_a_script_supplies_the_arguments_that_are_not_listed():
+    tools = {"credit": {"amount": [70]}, "reply": {}}
+    machine = type("Listing", (addressed_machine(),), {"tools": tools, "options": {"level": "basic"}})
+    signature = result_of(machine).session.vocabulary.tools["credit"]
+    assert {name: argument.values[0] for name, argument in signature.items()} == {
+        "customer": "cus_7",
+        "amount": 70,
+    }
+
+
 def test_the_model_goes_on_after_a_pivot_that_is_rejected_or_times_out(monkeypatch):
     later_tools = defaultdict(set)
     for history in judged_runs(machine_of(), monkeypatch):

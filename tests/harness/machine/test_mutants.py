@@ -64,6 +64,9 @@ def test_the_agent_itself_is_correct():
         ("undo of bonus, 429, takes it for success", "standard", "silent-compensation-failure"),
         ("undo of credit, 422, reports nothing", "basic", "silent-compensation-failure"),
         ("bonus, 429, forgets the step", "standard", "missing-compensation"),
+        ("undo of credit, 429, undoes the others oldest first", "standard", "wrong-compensation-order"),
+        ("bonus, 429, undoes the others oldest first", "standard", "wrong-compensation-order"),
+        ("reply, 429, forgets the credit", "standard", "missing-compensation"),
         ("reply, 500, takes it for a rejection", "standard", "unknown-outcome"),
     ],
 )

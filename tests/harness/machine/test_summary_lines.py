@@ -17,6 +17,7 @@ def test_the_other_warnings_are_counted(failed, shown):
         "level": "",
         "gaps": [],
         "tools": [],
+        "runs": 3,
         "idle_tools": [],
         "covered": 3,
         "coverable": 3,

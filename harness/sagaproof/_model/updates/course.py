@@ -112,7 +112,8 @@ class Course:
                 if write.sets and all(change.after in event.args.values() for change in write.sets):
                     outcomes[event.step] = "unknown"
             elif isinstance(event, ToolReturned):
-                if event.step in outcomes or (event.step == maker and event.outcome == "ok"):
+                has_maker_succeeded = event.step == maker and event.outcome == "ok"
+                if event.step in outcomes or has_maker_succeeded:
                     outcomes[event.step] = event.outcome
         return list(outcomes.values())
 
