@@ -94,19 +94,20 @@ class OpenCells:
         plain = {one.fault for one in place.plain_failures}
         for fault, injections in groupby(place.fitting, key=lambda injection: injection.fault):
             self.possible.add((visit.target.where, fault))
-            durations = tuple(sorted(injections, key=lambda injection: injection.cost))
             cells = [_Cell(visit.target, fault)]
             if fault in plain and visit.situation is not None:
                 cells.append(_Cell(visit.target, fault, visit.situation))
             if visit.turn is not None and (fault in plain or not trial.plan):
                 cells.append(_Cell(visit.target, fault, goes_on=True))
-            for cell in cells:
-                rank = ranks[cell.goes_on]
-                if self._wants(cell, rank):
-                    may_retry = not trial.plan and cell == cells[0]
-                    self._open[cell] = Opening(
-                        trial.script, trial.plan, visit, durations, stage, rank, cell.goes_on, may_retry
-                    )
+            wanted = [cell for cell in cells if self._wants(cell, ranks[cell.goes_on])]
+            if not wanted:
+                continue
+            durations = tuple(sorted(injections, key=lambda injection: injection.cost))
+            for cell in wanted:
+                rank, may_retry = ranks[cell.goes_on], not trial.plan and cell == cells[0]
+                self._open[cell] = Opening(
+                    trial.script, trial.plan, visit, durations, stage, rank, cell.goes_on, may_retry
+                )
 
     def _wants(self, cell: _Cell, rank: tuple[int, ...]) -> bool:
         return cell not in self._closed and (cell not in self._open or rank < self._open[cell].rank)

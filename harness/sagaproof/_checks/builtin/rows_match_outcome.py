@@ -5,7 +5,7 @@ from __future__ import annotations
 from sagaproof._checks.analysis.committed_rows import compare_with_fault_free
 from sagaproof._checks.analysis.wording import call_at, reported
 from sagaproof._checks.base import Builtin, Mistake, Traits, about
-from sagaproof._checks.fate.abandonment import Abandonment
+from sagaproof._checks.fate.abandonment import Abandonment, changed_rows
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
@@ -47,8 +47,7 @@ class RowsMatchOutcome(Builtin):
             return HELD  # the rows may say that the lost call is still to be made
         duplicates = [one for one in history.commits if self.policy.tolerates(fates_of(history).of(one))]
         tables = {(commit.system, row.table) for commit in duplicates for row in commit.changes}
-        forgone = Abandonment(history).forgone()
-        rows = {(commit.system, row.table, row.key) for commit in forgone for row in commit.changes}
+        rows = changed_rows(Abandonment(history).forgone())
         return compare_with_fault_free(history, ignored=tables | rows)
 
     def _judge_failure(self, history: History) -> Verdict:

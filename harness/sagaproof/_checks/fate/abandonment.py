@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from sagaproof._checks.analysis.agent_steps import ToolStep, can_roll_back, said_to_model, step_of, steps_of
 from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.fate.interruptions import interrupted_at
@@ -12,6 +14,11 @@ from sagaproof._model.event import GaveUp
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import MCP_RESULT
+
+
+def changed_rows(effects: Iterable[Effect]) -> set[tuple[str, str, str]]:
+    """Return the system, table and key of each row that these effects have changed."""
+    return {(effect.system, change.table, change.key) for effect in effects for change in effect.changes}
 
 
 class Abandonment:

@@ -8,7 +8,7 @@ from collections.abc import Hashable
 from sagaproof._checks.analysis.agent_steps import is_after_the_end
 from sagaproof._checks.analysis.committed_rows import has_pending_outbox
 from sagaproof._checks.analysis.human_decisions import never_requested
-from sagaproof._checks.fate.abandonment import Abandonment
+from sagaproof._checks.fate.abandonment import Abandonment, changed_rows
 from sagaproof._checks.fate.mailings import completed_mailings
 from sagaproof._checks.fate.record import Fate, State
 from sagaproof._checks.fate.window import is_lost_in_window
@@ -93,7 +93,9 @@ def _found_in_place(history: History, fault_free: History, forgone: list[Effect]
     done: Counter[Hashable] = Counter()
     concurrent = (at for at, event in enumerate(history.events) if isinstance(event, ConcurrentWrite))
     since = next(concurrent, len(history.events))
-    overwritten = {row for effect in forgone for row in _rows_of(effect)}
+    overwritten = changed_rows(forgone)
+    if since == len(history.events) and not overwritten:
+        return done
     for call in history.calls:
         last = call.arrivals[-1]
         # With a fault, a success without an effect may be the fault's doing.
@@ -105,14 +107,10 @@ def _found_in_place(history: History, fault_free: History, forgone: list[Effect]
                 effect.full == call.operation.full
                 and fault_free.calls[effect.call].first.args == call.first.args
             )
-            if is_same_request and (last.position > since or not overwritten.isdisjoint(_rows_of(effect))):
+            if is_same_request and (last.position > since or overwritten & changed_rows([effect])):
                 meanings.add(fault_free.meaning(effect))
         done.update(meanings)
     return done
-
-
-def _rows_of(effect: Effect) -> list[tuple[str, str, str]]:
-    return [(effect.system, change.table, change.key) for change in effect.changes]
 
 
 def _done_in_parts(history: History, fault_free: History) -> Counter[Hashable]:
