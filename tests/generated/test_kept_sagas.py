@@ -54,16 +54,20 @@ KEPT = {
         retry="none-keyless",
         ending="return-flag",
     ),
-    "a_resent_message_takes_the_same_fallback_again": saga(
-        "charge=500 add_note=Thanks",
-        level="standard",
-        structure="exit-stack",
-        mode="async",
-        retry="tenacity-blanket",
-        driver="agent-tells",
-        backend="mocks",
-        rejection="falls-back",
-    ),
+    **{
+        f"a_resent_message_takes_the_same_fallback_again_{name}": saga(
+            "charge=500 add_note=Thanks",
+            bug,
+            level="standard",
+            structure="exit-stack",
+            mode="async",
+            retry="tenacity-blanket",
+            driver="agent-tells",
+            backend="mocks",
+            rejection="falls-back",
+        )
+        for name, bug in [("after_a_rejection", "none"), ("while_in_doubt", "fallback-in-doubt")]
+    },
     **{
         f"a_failed_restore_equals_the_next_step_on_{backend}": saga(
             "set_ticket_status=pending set_ticket_status=open create_draft=Thanks",
