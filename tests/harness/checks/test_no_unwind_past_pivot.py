@@ -226,3 +226,23 @@ def test_only_the_step_of_an_abandoned_attempt_may_be_undone_after_the_pivot_of_
 )
 def test_updates_that_end_with_the_first_value_may_not_be_undone_after_the_pivot(story, calls):
     assert CHECK.judge(told(story)).calls == calls
+
+
+@pytest.mark.parametrize("on", ["fake", "mock"])
+@pytest.mark.parametrize("work", ["get", "get t2", "credit", "alert"])
+def test_a_handler_may_take_a_released_lock_again_after_the_pivot(work, on):
+    history = told(f"get, {LOCKED}, mail, book !422 | status=a, {work}, status=open", on)
+
+    assert CHECK.judge(history).state is not State.VIOLATED
+
+
+def test_updates_of_an_abandoned_attempt_may_be_undone_after_the_pivot_of_its_fallback():
+    fallback = "t2 status=a + t2 status=open + mail bo"
+    history = told(f"{LOCKED}, mail ann !422 or {fallback} + status=a + status=open")
+
+    assert CHECK.judge(history).state is not State.VIOLATED
+
+
+@pytest.mark.parametrize("undo", ["reverse cr_9", "fence bank.issue #k"])
+def test_an_undo_that_is_for_no_step_unwinds_nothing(undo):
+    assert CHECK.judge(told(f"mail, book !422 | {undo}")).state is not State.VIOLATED

@@ -53,7 +53,9 @@ class Fallbacks(NamedTuple):
 
     def are_of_different_ways(self, step: Call, later: Call) -> bool:
         """Return whether a later call is part of the way for which a step was abandoned."""
-        fallback = self.abandoned.get(step.index)
+        # The release of a lock belongs to the way that took the lock.
+        released = None if step.undoes is None else step.undoes.call
+        fallback = self.abandoned.get(step.index if released is None else released)
         return fallback is not None and later.started > fallback.failure.started
 
 

@@ -59,7 +59,7 @@ def reverts_release(history: History, write: Call) -> bool:
 def reverted_releases(history: History) -> Iterator[tuple[Call, Call]]:
     """Yield each write that `reverts_release` and is then restored itself, with the step that it undoes.
 
-    A lock that is taken again writes the same two values, but the saga does some work between them.
+    A lock that is taken again writes the same two values, but the saga reads or writes between them.
     """
     reverted: set[Call] = set()
     for write in history.calls:
@@ -68,7 +68,7 @@ def reverted_releases(history: History) -> Iterator[tuple[Call, Call]]:
             continue
         during = range(write.started, restores[0].started)
         between = (call for call in history.calls if any(one.position in during for one in call.arrivals))
-        if not all(_only_sets_back(history, call) for call in between if call.operation.writes):
+        if not all(_only_sets_back(history, call) for call in between):
             continue
         releases = filter(history.is_routine, _steps_that_replaced(history, write))
         release = next((step for step in releases if step not in reverted), None)

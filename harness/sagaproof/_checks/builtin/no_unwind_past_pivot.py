@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from sagaproof._checks.analysis.compensations import has_declared_undo
 from sagaproof._checks.analysis.fallbacks import fallbacks_of
 from sagaproof._checks.analysis.possible_steps import reverted_releases
@@ -12,7 +14,7 @@ from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import GaveUp
-from sagaproof._model.history import History
+from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 
 
@@ -47,11 +49,9 @@ class NoUnwindPastPivot(Builtin):
         if pivot is None:
             return NOT_REACHED
         passed = history.applied_at[pivot.id]
-        for undo in history.compensations:
-            target = None if undo.undoes is None else undo.undoes.call
-            if target is None or target == pivot.call or undo.started < passed:
+        for undo, forward in _undos_with_steps(history):
+            if forward.index == pivot.call or undo.started < passed:
                 continue
-            forward = history.calls[target]
             before = next((e for e in forward.effects if history.applied_at[e.id] < undo.started), None)
             if before is None or forward.started >= passed:
                 continue
@@ -59,9 +59,6 @@ class NoUnwindPastPivot(Builtin):
                 continue
             if not self._may_release(history, before, undo.started):
                 return _unwound(history, pivot, before, undo.index)
-        for write, release in reverted_releases(history):
-            if release.effects and release.started < passed < write.started:
-                return _unwound(history, pivot, release.effects[0], write.index)
         if _is_tested(history, pivot, passed):
             return HELD if _has_step_to_unwind(history, pivot, passed) else HELD_VACUOUSLY
         has_given_up = GaveUp in history.kinds and GaveUp in map(type, history.events[passed:])
@@ -76,6 +73,13 @@ class NoUnwindPastPivot(Builtin):
             and not is_confirmed(history, history.calls[pivot.call], at)
             for pivot in pivots
         )
+
+
+def _undos_with_steps(history: History) -> Iterator[tuple[Call, Call]]:
+    for undo in history.compensations:
+        if undo.undoes is not None and undo.undoes.call is not None:
+            yield undo, history.calls[undo.undoes.call]
+    yield from reverted_releases(history)
 
 
 def _is_tested(history: History, pivot: Effect, passed: int) -> bool:
