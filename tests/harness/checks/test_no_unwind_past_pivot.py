@@ -236,6 +236,13 @@ def test_a_handler_may_take_a_released_lock_again_after_the_pivot(work, on):
     assert CHECK.judge(history).state is not State.VIOLATED
 
 
+@pytest.mark.parametrize("on", ["fake", "mock"])
+def test_a_handler_may_release_a_lock_whose_request_timed_out(on):
+    history = told(f"get, {LOCKED}, mail, book !422 | status=a !lost, status=open", on)
+
+    assert CHECK.judge(history).state is not State.VIOLATED
+
+
 def test_updates_of_an_abandoned_attempt_may_be_undone_after_the_pivot_of_its_fallback():
     fallback = "t2 status=a + t2 status=open + mail bo"
     history = told(f"{LOCKED}, mail ann !422 or {fallback} + status=a + status=open")

@@ -64,7 +64,7 @@ def reverted_releases(history: History) -> Iterator[tuple[Call, Call]]:
     reverted: set[Call] = set()
     for write in history.calls:
         restores = history.undos_of.get(write.index)
-        if not restores or not reverts_release(history, write):
+        if not restores or not write.ok or not reverts_release(history, write):
             continue
         during = range(write.started, restores[0].started)
         between = (call for call in history.calls if any(one.position in during for one in call.arrivals))
