@@ -143,6 +143,18 @@ def effect_of(name: str) -> Effect:
     return Effect.READ if verb in _READS else Effect.WRITE
 
 
+def only_looks(name: str) -> bool:
+    """Whether a call probably reads, or waits for a state, as `wait_for_server` does."""
+    words = words_of(name.rpartition(".")[2])
+    return effect_of(name) is Effect.READ or words[:1] in (["wait"], ["poll"], ["check"], ["validate"])
+
+
+def nouns_of(route: str) -> set[str]:
+    """Return the words of a route that say what it is about, in the singular."""
+    path = re.sub(r"^[A-Z]+ |\{\w+\}", "", route)
+    return {word.removesuffix("s") for word in words_of(path) if len(word) > 2 and not verb_of(word)}
+
+
 def is_repeatable(name: str) -> bool:
     """Whether a write probably changes nothing more when it is repeated."""
     return verb_of(name) in _REPEATABLE

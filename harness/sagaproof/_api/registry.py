@@ -20,6 +20,7 @@ from sagaproof._rest.fake import RestFake
 from sagaproof._search.scenario import Scenario
 from sagaproof._wire.declarations import ObservedService
 from sagaproof._wire.observed import ObservedSystem
+from sagaproof._wire.undos_elsewhere import services_for_undos
 from sagaproof._wire.vendor import DialectSpec, VendorDialect, set_dialect
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
@@ -96,6 +97,7 @@ def systems(
                 advice="Give one of them another name; observed(), rest() and database() take name=.",
             )
         found[system.name] = system
+    found |= services_for_undos(found)
     given: object = dialects
     if not isinstance(given, Mapping):
         raise UsageError(

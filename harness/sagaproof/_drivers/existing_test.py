@@ -20,6 +20,7 @@ from typing import Any, Protocol
 from sagaproof._drivers.callable import CallableDriver
 from sagaproof._drivers.reported_outcome import NO_CLAIM, is_result, values_in
 from sagaproof._drivers.saga_call import EntryPoint
+from sagaproof._intercept.object_names import TestScope
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
 from sagaproof._sandbox.call_sites import is_foreign
@@ -96,6 +97,7 @@ class HostedTest:
         self.notes: dict[str, None] = {}
         self.around_body: Callable[[], AbstractContextManager[None]] = nullcontext
         """Encloses each call of the test function, inside its fixtures."""
+        self.scope = TestScope(body)
         self._body = body
         self._call: Callable[[], Any] = lambda: None
         self._saga: Callable[[], None] | None = None
@@ -140,6 +142,8 @@ class HostedTest:
             except SagaproofError as error:
                 self._error = self._error or error
                 raise
+            finally:
+                self.scope.forget_frame()
 
         self.runs.run(enclosed)
 
@@ -305,6 +309,7 @@ class HostedSaga(HostedTest):
     async def enter_async(self, call: Callable[[], Awaitable[Any]]) -> Any:
         """Run an async saga on the event loop of its caller."""
         self._outcome = None
+        self.scope.find_frame()
         await bridged(lambda: self._run_saga(call))
         return self._continue_test()
 
@@ -358,7 +363,7 @@ class HostedSaga(HostedTest):
     ) -> None:
         __tracebackhide__ = True
         with hook:
-            result = self._body(*args, **kwargs)
+            result = self.scope.coroutine = self._body(*args, **kwargs)
             if inspect.isawaitable(result):
                 complete(result, self.runs.loop())
 

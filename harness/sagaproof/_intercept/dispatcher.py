@@ -15,30 +15,36 @@ from sagaproof._inject.reply import Reply
 from sagaproof._intercept.boundary import guarded, stopping_at_own_errors
 from sagaproof._intercept.failures import Client
 from sagaproof._intercept.forwarding import forward, send_to_app
+from sagaproof._intercept.function_calls import FunctionCall
 from sagaproof._intercept.interceptors import RUN_STATE, Result, intercepting
 from sagaproof._intercept.methods import intercepting_methods
+from sagaproof._intercept.mocks.calls import on_unobserved
+from sagaproof._intercept.mocks.origins import Origin
 from sagaproof._intercept.model_endpoint import ModelEndpoint, model_at
+from sagaproof._intercept.object_names import TestScope
 from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._intercept.turns import Turns
+from sagaproof._intercept.unobserved import Pointer, UnobservedCall, UnobservedCalls, pointer_to
 from sagaproof._model.fault import REDIRECTS, Observed
 from sagaproof._rest.dialect import RestDialect
 from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._sandbox.greenlet_bridge import bridged, wait
 from sagaproof._wire.arguments import InvalidRequest
+from sagaproof._wire.declarations import path_through
 from sagaproof._wire.dialect import json_response, outcome_of
 from sagaproof._wire.hosts import Found, Hosts
 from sagaproof._wire.messages import MAIL_SEND, SMTP, Effect, Failure, Request, Response, Target
-from sagaproof._wire.normalize import Normalizer
+from sagaproof._wire.normalize import Normalizer, leaves, plain
 from sagaproof._wire.observed import BackendFailed, NotMocked, ObservedSystem
 from sagaproof._wire.redirect import result_page, see_other
-from sagaproof._wire.suggestions import advice_for_service, advice_for_write, quoted
+from sagaproof._wire.suggestions import address_for, advice_for_service, advice_for_write, quoted, route_for
 from sagaproof._wire.vendor import lacks_route
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.system import System, dialect_of
 from sagaproof.errors import UsageError
 
 _NOTES_MAX: Final = 100
-_MOCK_GAP: Final = "calls to mocks"
+MOCK_GAP: Final = "calls to mocks"
 
 
 class UndeclaredWrites(UsageError):
@@ -82,6 +88,8 @@ class Dispatcher:
         self.adopt_thread: Callable[[], None] | None = None
         self.observed = [system for system in systems.values() if isinstance(system, ObservedSystem)]
         self.normalizer = Normalizer()
+        self.scope = TestScope()
+        self.unobserved = UnobservedCalls()
         hosts = dict(hosts or {})
         for system in self.observed:
             system.normalizer = self.normalizer
@@ -143,6 +151,10 @@ class Dispatcher:
                     system.address()  # an error in it must not reach code that might catch it
                     if system.spec.is_object:
                         stack.enter_context(intercepting_methods(system, self))
+                if strict and self.unobserved.fakes is None:
+                    self.unobserved.fakes = self.scope.handwritten_fakes()
+                on_unobserved.append(self._passed_by_mock)
+                stack.callback(on_unobserved.clear)
                 yield
         except UsageError:
             if not self._undeclared:  # which explains it better
@@ -167,8 +179,49 @@ class Dispatcher:
         self.note(
             f"the saga calls {system.name}.{name} at {caller_site().partition(' < ')[0]}, which is not "
             f"declared and gets no faults. Add write({quoted(name)}) or reads=[{quoted(name)}]",
-            _MOCK_GAP,
+            MOCK_GAP,
         )
+
+    def passed_by(self, pointer: Pointer, effect: Effect, call: FunctionCall) -> None:
+        """Keep a call of an observed object that gets no faults."""
+        self._keep_unobserved((pointer, effect), lambda: pointer, effect, call.named_arguments)
+
+    def _passed_by_mock(self, target: Target, origin: Origin, called: object, call: FunctionCall) -> None:
+        def pointer() -> Pointer:
+            found = self._find_observed(target)
+            if found is not None or not target.is_mock:
+                return self._pointer_to_request(target, found)
+            return pointer_to(called, origin, self.scope)
+
+        effect = Effect(target.scheme) if target.is_mock else Effect.READ if target.is_read else Effect.WRITE
+        self._keep_unobserved(target, pointer, effect, call.named_arguments)
+        if self._is_strict and effect in {Effect.WRITE, Effect.UNKNOWN} and not self._find_observed(target):
+            self._note_unobserved_mock(target, self.unobserved.pointer_of(target))
+
+    def _pointer_to_request(self, target: Target, found: Found | None) -> Pointer:
+        if found is not None:
+            return Pointer("", route_for(target.method, found.path), found.system.name)
+        address, prefix = address_for(target, is_loopback=is_loopback(target.host))
+        return Pointer(address, route_for(target.method, target.path.removeprefix(prefix)))
+
+    def _keep_unobserved(
+        self, key: object, pointer: Callable[[], Pointer], effect: Effect, fields: Callable[[], object]
+    ) -> None:
+        is_usual = not self._gate().plan
+        follows_step = is_usual and any(system.has_step_to_undo for system in self.observed)
+
+        def describe() -> UnobservedCall:
+            may_undo = effect in {Effect.WRITE, Effect.UNKNOWN}
+            steps = (
+                (system.name, str(write.route))
+                for _, text in leaves(plain(fields()) if may_undo else None)
+                for system in self.observed
+                if (write := system.created_by(text)) is not None
+            )
+            site = caller_site().partition(" < ")[0]
+            return UnobservedCall(pointer(), effect, site, is_usual, follows_step, next(steps, None))
+
+        self.unobserved.add(key, (is_usual, follows_step), describe)
 
     def failing(self, target: Target, client: Client) -> Client:
         """Return the client with the errors that its service declares."""
@@ -224,8 +277,6 @@ class Dispatcher:
             return False
         found = self._find_observed(target)
         if found is None:
-            if self._is_strict and (not target.is_read or target.scheme == Effect.UNKNOWN):
-                self._note_unobserved_mock(target)
             return False
         assert isinstance(found.system, ObservedSystem)
         if found.system.declares(target.method, found.path):
@@ -234,12 +285,12 @@ class Dispatcher:
             self.note_unknown_call(found.system, target.path)
         return target.scheme not in {Effect.UNKNOWN, Effect.LOCAL}
 
-    def _note_unobserved_mock(self, target: Target) -> None:
-        advice = advice_for_service(target, is_loopback=is_loopback(target.host))
+    def _note_unobserved_mock(self, target: Target, pointer: Pointer) -> None:
+        advice = advice_for_service(pointer.target, pointer.route)
         self.note(
             f"the saga calls a mock of {target} at {caller_site().partition(' < ')[0]}, which gets no "
             f"faults. If it writes to another system, {advice}",
-            _MOCK_GAP,
+            MOCK_GAP,
         )
 
     def clock_hook(self) -> Callable[[], None] | None:
@@ -326,6 +377,8 @@ class Dispatcher:
             if not request.target.is_read and not system.declares(request.target.method, found.path):
                 return self._undeclared_write(request, found)
             request = request._replace(send=partial(forward, request.send))
+            system, path = self._owner_of_call(system, request.target.method, found.path)
+            found = Found(system, system, path)
         decoded = found if isinstance(found, InvalidRequest) else self._translated(request, found)
         if not isinstance(decoded, Delivery):
             self._gate().count_unrouted()
@@ -377,8 +430,10 @@ class Dispatcher:
         """Note the write and let it through, so that one error lists all that are missing."""
         gate = self._gate()
         gate.count_unrouted()
+        pointer = self._pointer_to_request(request.target, found)
+        self._keep_unobserved(request.target, lambda: pointer, Effect.WRITE, partial(_values_in, request))
         if found is None:
-            advice = advice_for_service(request.target, is_loopback=is_loopback(request.target.host))
+            advice = advice_for_service(pointer.target, pointer.route)
             if request.target.host in self._own_hosts:
                 advice += (
                     f"; if it is the application under test, pass allow_hosts=[{quoted(request.target.host)}]"
@@ -417,11 +472,22 @@ class Dispatcher:
 
     def call(self, system: ObservedSystem, request: Request) -> Reply:
         """Call a method of an observed object."""
-        return self._reply(system, _method_call(system, request), None)
+        return self._reply(*self._method_call(system, request), None)
 
     async def call_async(self, system: ObservedSystem, request: Request) -> Reply:
         """Call an async method of an observed object."""
-        return await self._reply_async(system, _method_call(system, request), None)
+        return await self._reply_async(*self._method_call(system, request), None)
+
+    def _method_call(self, server: ObservedSystem, request: Request) -> tuple[ObservedSystem, Delivery]:
+        system, path = self._owner_of_call(server, "", request.target.path)
+        return system, system.decode(request._replace(send=partial(forward, request.send)), path)
+
+    def _owner_of_call(self, server: ObservedSystem, method: str, path: str) -> tuple[ObservedSystem, str]:
+        """Return the system that records a call, and its path there. An undo goes to that of its step."""
+        name = server.borrower_of(method, path)
+        if not name:
+            return server, path
+        return next(one for one in self.observed if one.name == name), path_through(server.name, path)
 
     def _result(self, call: Decoded, reply: Reply) -> Result:
         if reply.learnt is Observed.TIMEOUT and call.timeout_s is None and not call.target.is_mock:
@@ -461,8 +527,9 @@ class Dispatcher:
         return await gate.reply_async(admission, reply)
 
 
-def _method_call(system: ObservedSystem, request: Request) -> Delivery:
-    return system.decode(request._replace(send=partial(forward, request.send)), request.target.path)
+def _values_in(request: Request) -> object:
+    """Return the arguments of a request, with the segments of its path under an empty name."""
+    return {**request.fields(), "": request.target.path.split("/") if request.target.method else []}
 
 
 def _forwarded(request: Request) -> Result:

@@ -19,11 +19,12 @@ from sagaproof._intercept.failures.wrapper import Form
 from sagaproof._intercept.interceptors import RUN_STATE
 from sagaproof._intercept.mocks.effects import is_stub
 from sagaproof._intercept.mocks.http import HttpCall
-from sagaproof._intercept.mocks.origins import Origin, is_installed, unwrapped
+from sagaproof._intercept.mocks.origins import Origin, ancestry, is_installed, unwrapped
 from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._wire.messages import Failure, Outcome, Request, Response, Returned, Target
 from sagaproof._wire.normalize import is_mock
 
+_PLAIN_DATA: Final = (str, bytes, int, float, list, tuple, dict, type(None))
 _PASSING_MODULES: Final = ("sagaproof._", "unittest.mock", "mock.mock")
 _PASSING_FILES: Final = frozenset({"<sagaproof>", "<string>"})
 """The code of a hook, and of a function that `autospec` has made."""
@@ -108,6 +109,15 @@ class FunctionCall(NamedTuple):
                 named |= value if is_keywords else {name: value}
             return named
         return {"args": self.args, **self.kwargs}
+
+    def handles(self) -> tuple[object, ...]:
+        """Return the objects that it is given or called on. `server.id` of a Mock stands for `server` too."""
+        values = [*self.args, *self.kwargs.values()]
+        values += [inner for value in values if type(value) in {list, tuple} for inner in value]
+        if type(self.function) is partial:  # of a method and its instance, or of a Mock
+            values += self.function.args
+        objects = [value for value in values if not issubclass(type(value), _PLAIN_DATA)]
+        return (*objects, *(parent for value in objects for parent, _ in ancestry(value)))
 
     def result(
         self, outcome: Outcome, target: Target, number: int | None, adjust: Callable[[Client], Client]

@@ -56,10 +56,12 @@ def compare(
 
 
 def _service_of(system: System, item: pytest.Function) -> ObservedService:
-    if isinstance(system, ObservedSystem) and isinstance(system.spec.target, str) and system.spec.app is None:
-        return system.spec
+    if isinstance(system, ObservedSystem) and not (system.spec.is_object or system.spec.lent):
+        if isinstance(system.spec.target, str) and system.spec.app is None:
+            return system.spec
     raise UsageError(
         f"compare_runs= cannot record the system {system.name!r}",
         where=item.nodeid,
-        advice="It works with database(), and with observed() for an address without app=. Remove it.",
+        advice="It works with database(), and with observed() for an address without app= or undo_on=. "
+        "Remove it.",
     )

@@ -15,6 +15,7 @@ from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.function_calls import doubts
 from sagaproof._intercept.mocks.http import declared_mocks
 from sagaproof._intercept.network_guard import Leak, LeakGuard
+from sagaproof._intercept.unobserved import UnobservedCall
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Logged, Responded, ToolRequested
 from sagaproof._model.notice import Notice, detail, note
@@ -79,6 +80,7 @@ class Notes(NamedTuple):
     real_waits: tuple[RealWait, ...]
     has_commits: dict[str, bool]
     disproved: frozenset[str]
+    unobserved: list[UnobservedCall]
 
 
 class EnvironmentState(NamedTuple):
@@ -401,6 +403,7 @@ class Environment:
             self._watchdog.real_waits,
             dict(self.databases.has_commits),
             frozenset(self._disproved),
+            list(dispatcher.unobserved.calls.values()),
         )
 
     def merge_notes(self, notes: Notes) -> None:
@@ -408,6 +411,7 @@ class Environment:
         dispatcher = self.dispatcher
         self._notes.update(notes.notices)
         self._disproved |= notes.disproved
+        dispatcher.unobserved.merge(notes.unobserved)
         for known, more in ((dispatcher.would_hang, notes.would_hang), (dispatcher.unrouted, notes.unrouted)):
             known.extend(text for text in more if text not in known)
         self._watchdog.note_waits(notes.real_waits)

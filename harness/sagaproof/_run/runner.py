@@ -13,6 +13,7 @@ from sagaproof._inject.events import NO_SENDER
 from sagaproof._inject.gate import Hooks
 from sagaproof._inject.live import Live
 from sagaproof._intercept.dispatcher import Dispatcher
+from sagaproof._intercept.unobserved import UnobservedCall
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import AtPoint, HandlerReturned, Rested, Together
 from sagaproof._model.fault import Observed
@@ -134,6 +135,7 @@ class Runner:
         __tracebackhide__ = True
         for system in self._env.dispatcher.observed:
             system.fixture_value = host.runs.fixture
+        self._env.dispatcher.scope = host.scope
         host.world = self.world
         host.around_body = partial(self._env.databases.in_test, self.world, host.runs.fixture)
         self._reset(Script("set-up"), EMPTY)
@@ -184,6 +186,14 @@ class Runner:
     def forget_leaks(self) -> None:
         """Let further runs take place after a `LeakError`."""
         self._env.forget_leaks()
+
+    def unobserved_calls(self) -> list[UnobservedCall]:
+        """Return the calls of the saga that no declaration covers."""
+        return list(self._env.dispatcher.unobserved.calls.values())
+
+    def handwritten_fakes(self) -> list[str]:
+        """Return the test's names for the objects of its own classes."""
+        return self._env.dispatcher.unobserved.fakes or []
 
     def unchecked(self) -> list[Notice]:
         """Return a notice for each thing that happened without being checked."""

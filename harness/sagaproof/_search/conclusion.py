@@ -19,9 +19,11 @@ from sagaproof._sandbox.active_run import SECONDS_MAX
 from sagaproof._search.campaign import Occurrence
 from sagaproof._search.collector import Collector
 from sagaproof._search.evaluate import Evaluator
+from sagaproof._search.missed_calls import missed_subject, misses
 from sagaproof._search.parallel.executor import Worker
 from sagaproof._search.results import ResultStore
 from sagaproof._search.uncalled_services import uncalled_services
+from sagaproof._wire.observed import ObservedSystem
 from sagaproof.errors import NotInjected, SagaproofError
 
 _AFTER_ALL_RUNS_S: Final = 2 * SECONDS_MAX
@@ -138,6 +140,18 @@ class Conclusion:
         is_whole = bool(campaign.settings.faults) and not is_cut
         systems = self._worker.runner.world.state.systems.values()
         self._collector.add(*uncalled_services(systems, facts.called, is_whole=is_whole))
+        if is_whole and campaign.settings.shard is None:
+            self._report_missed_subject(facts)
+
+    def _report_missed_subject(self, facts: Facts) -> None:
+        runner, settings = self._worker.runner, self._campaign.settings
+        services = [
+            one.spec for one in runner.world.state.systems.values() if isinstance(one, ObservedSystem)
+        ]
+        unobserved = runner.unobserved_calls()
+        has_no_rollback = not (facts.undos or self._campaign.findings or settings.exclude or settings.when)
+        found = misses(services, facts.called, unobserved)
+        self._collector.add(*missed_subject(found, unobserved, has_no_rollback=has_no_rollback))
 
     def _report_state(self) -> None:
         """Record what the state of `state=` has not shown."""

@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 
 from sagaproof._checks.mistakes import is_specific
 from sagaproof._drivers.protocol import engine_of
+from sagaproof._intercept.dispatcher import MOCK_GAP
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Together
 from sagaproof._model.history import History
@@ -48,6 +49,7 @@ from sagaproof._search.results import ResultStore, RunResult
 from sagaproof._search.settings import Settings
 from sagaproof._search.stages import stages_of, stopped_note
 from sagaproof._search.subject import Subject, code_of, runner_of
+from sagaproof._search.survey import Seen, completed_declarations
 from sagaproof.errors import SagaproofError
 
 _PROGRESS_RUNS: Final = 50
@@ -169,6 +171,11 @@ class Explorer:
         collector.add(*self._runner.notices())
         collector.set_measurements(time.perf_counter() - began, code_of(self._runner))
         return collector.campaign
+
+    @property
+    def called(self) -> frozenset[str]:
+        """The operations that the runs so far have called."""
+        return self._evaluator.facts.facts().called
 
     def _run_required(self) -> None:
         """Run the plans of `no_leftovers=`, in the first script. The search may have left them out."""
@@ -414,7 +421,8 @@ class Explorer:
                 continue
             if script.calls and any(longer.calls[: len(script.calls)] == script.calls for longer in tested):
                 continue
-            text = describe_idle(script, has_read=has_read, has_mocks=self._runner.has_observed_services)
+            has_mocks = self._runner.has_observed_services or bool(self._runner.unobserved_calls())
+            text = describe_idle(script, has_read=has_read, has_mocks=has_mocks)
             if has_read and tested:
                 self._runner.note(text, "read-only scripts")
             else:
@@ -478,7 +486,7 @@ def explore(
     Stop at the first violation of a check named in `enough`, and count the remaining plans as skipped.
     """
     with runner_of(subject, settings, world) as runner:
-        return Explorer(
+        explorer = Explorer(
             subject,
             settings,
             runner,
@@ -487,7 +495,27 @@ def explore(
             early=early,
             staged_above=staged_above,
             forecasts=forecasts,
-        ).explore()
+        )
+        campaign = explorer.explore()
+        seen = Seen(explorer.called, runner.unobserved_calls(), runner.handwritten_fakes())
+    if _may_lack_declarations(subject, campaign) and (
+        block := completed_declarations(subject, settings, seen)
+    ):
+        # The block says more than the gaps for single calls, of which only the name stays.
+        campaign.notices[:] = [
+            one._replace(text="") if one.subject == MOCK_GAP else one for one in campaign.notices
+        ]
+        Collector(campaign).note(
+            f"some calls are not declared. Check this, and pass it to @explore:\n{block}"
+        )
+    return campaign
+
+
+def _may_lack_declarations(subject: Subject, campaign: Campaign) -> bool:
+    """Return whether a test with `saga=` has not passed. Under the audit's rules, it has recorded ones."""
+    if subject.host is None or not subject.host.is_strict or subject.ruled is not None:
+        return False
+    return bool(campaign.status.exit_code) and not campaign.was_interrupted
 
 
 def replay(

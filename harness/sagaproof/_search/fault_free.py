@@ -69,10 +69,7 @@ def describe_idle(script: Script, *, has_read: bool, has_mocks: bool) -> str:
         )
     advice = "Point the saga's clients at the hosts of the world, or wrap its tools with world.tool"
     if has_mocks:
-        advice = (
-            "A mock or a fake may be responding in place of the client. Declare that with "
-            "observed(...); `pytest --saga-scan` lists the calls that it can see"
-        )
+        advice = "A mock or a fake may be responding in place of the client. Declare that with observed(...)"
     return f"{caller} made no call that was intercepted, so nothing was tested. {advice}"
 
 

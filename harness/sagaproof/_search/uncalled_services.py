@@ -26,6 +26,8 @@ def uncalled_services(
                 if unused:
                     yield unused_writes(unused)
             continue
+        if isinstance(system, ObservedSystem) and system.spec.lent and not system.spec.routes:
+            continue  # its calls count for the services whose steps they undo
         dialect = dialect_of(system)
         if isinstance(dialect, VendorDialect) and dialect.is_expected:
             text = (
@@ -34,7 +36,7 @@ def uncalled_services(
             )
             yield Notice("unused", system.name, text)
         elif isinstance(system, ObservedSystem) and (is_whole or not _only_takes_alerts(system.spec)):
-            text = f"no call reached {system.name}, so it got no faults. {_what_to_check(system.spec)}"
+            text = f"no call reached {system.name}, so it got no faults. {_what_to_check(system)}"
             yield Notice("unused", system.name, text)
 
 
@@ -48,19 +50,22 @@ def _only_takes_alerts(spec: ObservedService) -> bool:
     return bool(spec.writes) and all(write.alert for write in spec.writes)
 
 
-def _what_to_check(spec: ObservedService) -> str:
+def _what_to_check(system: ObservedSystem) -> str:
+    spec = system.spec
+    if not system.has_target:
+        return f"{spec.target!r} is no variable of the test, and nothing that can be imported"
     if _only_takes_alerts(spec):
         return "Check that the saga alerts after a failure, and that no mock replaces the function that does"
     if spec.is_object:
         return (
             "Check that the saga calls the declared methods of this very object. If the test replaces it, "
-            'as with mock.patch or monkeypatch, observe the replacement: by its name as "mock:NAME", or with '
-            "fixture="
+            "as with mock.patch or monkeypatch, observe the replacement: pass the target of the patch, as "
+            "a string"
         )
     if spec.is_mail:
         return "Check that the saga uses smtplib, aiosmtplib or Django's mail, and that no mock replaces them"
     if spec.is_mock:
-        return "Check its name against those that `pytest --saga-scan` lists"
+        return "Pass the variable of the test that holds the mock, or the target of its patch, as a string"
     if spec.is_aws:
         return "Check that the saga uses boto3, and that no mock replaces its client"
     return (

@@ -6,14 +6,15 @@ import ast
 import inspect
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
-from functools import lru_cache
+from dataclasses import dataclass, field, replace
+from functools import cached_property, lru_cache
 from ipaddress import ip_address
 from itertools import filterfalse
 from typing import Any, Final, Literal, NamedTuple, TypeAlias
 from urllib.parse import unquote, urlsplit
 
 from sagaproof._model.operation import EffectClass, EffectName, effect_class
+from sagaproof._wire.declaration_source import Source, source_of_caller
 from sagaproof._wire.messages import AWS, MAIL, MAIL_SEND, MOCK
 from sagaproof._words import is_filler, words_of
 from sagaproof.errors import UsageError
@@ -33,6 +34,7 @@ EVIDENCE_LINE: Final = re.compile(
 _FAILURE_KINDS: Final = ("status", "timeout", "connection")
 _HTTP_ROUTE: Final = re.compile(r"([A-Z]+) +(/[^\s?#]*)")
 _CALL_ROUTE: Final = re.compile(r"[^\W\d][\w-]*(\.\w+)*")
+_DOTTED_NAME: Final = re.compile(r"[^\W\d]\w*(\.[^\W\d]\w*)*")
 _PARAMETER: Final = re.compile(r"\{([^\W\d]\w*)\}")
 _VARIABLE: Final = re.compile(r"\$(\w+)(/.*)?")
 _VERSION: Final = re.compile(r"v\d+(\.\d+)?|api|[\d.-]+")
@@ -41,11 +43,15 @@ _NAME: Final = re.compile(r"[A-Za-z_]\w*", re.ASCII)
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """`METHOD /path/{parameter}`, or the name of a method or an AWS operation, which has no `method`."""
+    """`METHOD /path/{parameter}`, or the name of a method or an AWS operation, which has no `method`.
+
+    An undo that goes through another service is `on` the service of that name.
+    """
 
     method: str
     path: str
     pattern: re.Pattern[str]
+    on: str = ""
 
     @classmethod
     def parse(cls, text: object) -> Route:
@@ -63,6 +69,11 @@ class Route:
             )
         regex = "".join(f"(?P<{part}>[^/]+)" if i % 2 else re.escape(part) for i, part in enumerate(parts))
         return cls(found[1], found[2], re.compile(f"{regex}/?"))
+
+    def through(self, service: str) -> Route:
+        """Return this route as another service declares it. It matches the paths of `path_through`."""
+        prefix = re.escape(path_through(service, ""))
+        return Route(self.method, self.path, re.compile(prefix + self.pattern.pattern), service)
 
     @property
     def parameters(self) -> list[str]:
@@ -84,6 +95,17 @@ class Route:
 
     def __str__(self) -> str:
         return f"{self.method} {self.path}".lstrip()
+
+
+def path_through(service: str, path: str) -> str:
+    """Return the path under which a call to one service is handed to another, whose step it undoes."""
+    return f"{service}:{path}"
+
+
+class ObjectName(str):
+    """A target that is known to name an object, even before it has any route."""
+
+    __slots__ = ()
 
 
 class Address(NamedTuple):
@@ -132,6 +154,8 @@ class Write:
     key: str | bool | None
     name: str | None
     replaces: Route | Literal[False] | None = None
+    undo_on: ObservedService | None = None
+    source: Source | None = field(default=None, compare=False, repr=False)
 
     @property
     def irreversible(self) -> bool:
@@ -144,7 +168,7 @@ class Write:
         return self.effect in {EffectClass.REVERSIBLE, EffectClass.COMPENSABLE}
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class ObservedService:
     """A service whose calls are observed. See `observed`."""
 
@@ -157,6 +181,18 @@ class ObservedService:
     canned: bool
     app: object
     errors: Errors | None
+    lent: tuple[tuple[Route, str], ...] = ()
+    """Its routes that undo the steps of other services, each with the name of that service."""
+    source: Source | None = field(default=None, compare=False, repr=False)
+
+    @property
+    def own_routes(self) -> list[Route]:
+        """The routes of the calls that this service receives."""
+        return [*(route for route in self.routes if not route.on), *(route for route, _ in self.lent)]
+
+    def server_of(self, route: Route) -> ObservedService:
+        """Return the service that receives the calls of one of its routes."""
+        return next((one.undo_on for one in self.writes if one.undo_on and route in one.undos), self)
 
     @property
     def routes(self) -> list[Route]:
@@ -168,9 +204,21 @@ class ObservedService:
     def is_http(self) -> bool:
         """Whether the service is reached by HTTP requests."""
         if self.fixture is None:
-            is_named = self.is_aws or self.is_mail or self.is_mock or self.is_activities
-            return isinstance(self.target, str) and not is_named
-        return any(route.method for route in self.routes)
+            return isinstance(self.target, str) and not self._is_reserved and not self.is_named_object
+        return any(route.method for route in self.own_routes)
+
+    @property
+    def _is_reserved(self) -> bool:
+        return self.is_aws or self.is_mail or self.is_mock or self.is_activities
+
+    @cached_property
+    def is_named_object(self) -> bool:
+        """Whether the target names a variable or what a test patches. With HTTP routes, `a.b` is a host."""
+        if type(self.target) is ObjectName:
+            return True
+        if not isinstance(self.target, str) or not _DOTTED_NAME.fullmatch(self.target) or self._is_reserved:
+            return False
+        return bool(self.own_routes) and not any(route.method for route in self.own_routes)
 
     @property
     def is_aws(self) -> bool:
@@ -182,7 +230,7 @@ class ObservedService:
         """Whether the service is the mail that the code sends. With HTTP routes, `smtp` is a host."""
         if not isinstance(self.target, str) or self.target != MAIL:
             return False
-        return any(not route.method for route in self.routes)
+        return any(not route.method for route in self.own_routes)
 
     @property
     def is_served(self) -> bool:
@@ -199,12 +247,12 @@ class ObservedService:
         """Whether the service is the activities of a workflow. With HTTP routes, `activities` is a host."""
         if not isinstance(self.target, str) or self.target != ACTIVITIES:
             return False
-        return any(not route.method for route in self.routes)
+        return any(not route.method for route in self.own_routes)
 
     @property
     def is_object(self) -> bool:
         """Whether the service is an object whose methods are called."""
-        return not self.is_http and not isinstance(self.target, str)
+        return self.is_named_object or (not self.is_http and not isinstance(self.target, str))
 
     @property
     def variable(self) -> tuple[str, str] | None:
@@ -227,6 +275,7 @@ def write(
     irreversible: bool = False,
     upsert: bool | None = None,
     replaces: str | Literal[False] | None = None,
+    undo_on: object = None,
 ) -> Write:
     """Declare a call that changes something in an observed service.
 
@@ -252,6 +301,8 @@ def write(
         upsert: The older spelling of `idempotent`.
         replaces: The route of an earlier write that needs no undo after this one, as an authorization needs
             none after its capture. False says that it replaces nothing, although it looks as if it did.
+        undo_on: The service that receives the undo, if that is another one: the result of `observed`, or a
+            target as `observed` takes it.
     """
     parsed, undos = Route.parse(route), _undo_routes(undo)
     if effect is not None:
@@ -275,6 +326,7 @@ def write(
         "has an undo, but a convergent effect is never undone": has_undo and is_convergent,
         "replaces itself": replaced == parsed,
         "has by= but no undo=": by is not None and not has_undo,
+        "has undo_on= but no undo=": undo_on is not None and not has_undo,
         f"has ref={ref!r}, which is neither a path nor a function": not (
             ref is None or callable(ref) or (type(ref) is str and ref)
         ),
@@ -287,7 +339,23 @@ def write(
         idempotent = upsert
     if idempotent is None and is_convergent and not alert:  # a second alert is a second message
         idempotent = True
-    return Write(parsed, undos, ref, by, cls, idempotent, alert, key, name, replaced)
+    server = None if undo_on is None else _service_for_undos(undo_on, undos)
+    if server is not None:
+        undos = tuple(one.through(server.name) for one in undos)
+    source = source_of_caller()
+    return Write(parsed, undos, ref, by, cls, idempotent, alert, key, name, replaced, server, source)
+
+
+def _service_for_undos(given: object, undos: tuple[Route, ...]) -> ObservedService:
+    """Return the service of `undo_on=`. Only its routes say whether `a.b` is a host or an object."""
+    lent = tuple((route, "") for route in undos)
+    if type(given) is ObservedService:
+        spec = replace(given, lent=lent)
+    else:
+        spec = ObservedService("", given, None, (), (), None, canned=False, app=None, errors=None, lent=lent)
+        spec = replace(spec, name=default_name(spec))
+    _check(spec)
+    return spec
 
 
 def _undo_routes(undo: object) -> tuple[Route, ...]:
@@ -310,10 +378,14 @@ def observed(
 ) -> ObservedService:
     """Declare a service that your test already mocks or serves. Pass it to `@explore(systems=[...])`.
 
-    `target` is a base URL, `"$NAME"` for a base URL in an environment variable, `"aws"` for boto3,
-    `"smtp"` for mail, `"mock:NAME"` for the mocks that `pytest --saga-scan` lists under that name,
-    `"activities"` for the activities of a Temporal workflow, or an object, class or module whose functions
-    are the service. With `fixture`, the URL or the object is the value of that fixture in each run.
+    `target` is a Mock or another object, a class or a module whose functions are the service; the name of a
+    variable of the test that holds one, such as `"cloud"`; or the target of the test's `patch`, such as
+    `"shop.billing.client"`. The service includes the objects that its calls return.
+
+    It may also be a base URL, `"$NAME"` for a base URL in an environment variable, `"aws"` for boto3,
+    `"smtp"` for mail, `"mock:NAME"` for the mocks that `pytest --saga-scan` lists under that name, or
+    `"activities"` for the activities of a Temporal workflow. With `fixture`, the URL or the object is the
+    value of that fixture in each run.
 
     `writes` are made with `write`. `reads` are calls that change nothing although they look like writes,
     such as `"POST /search"`. `key` names the header or field in which the real service accepts an
@@ -333,14 +405,29 @@ def observed(
     if isinstance(reads, str) or isinstance(writes, str | Write):
         raise UsageError("writes= and reads= of observed() are lists", advice="Put the value in brackets.")
     _check_name(name)
-    name = name or name_for(target if fixture is None else f"${fixture.partition('.')[0]}")
     spec = ObservedService(
-        name, target, fixture, tuple(writes), tuple(map(Route.parse, reads)), key, canned, app, errors
+        name or "", target, fixture, tuple(writes), tuple(map(Route.parse, reads)), key, canned, app, errors
     )
+    for one in spec.writes:
+        if not isinstance(one, Write):
+            where = f"observed service {name or fixture or target!r}"
+            raise UsageError(f"writes= contains {one!r}", where=where, advice=f"Write write({one!r}).")
+    spec = replace(spec, name=name or default_name(spec), source=source_of_caller())
     if spec.is_activities and key is None:
         spec = replace(spec, key=ACTIVITY_KEY)  # Temporal requires that, and a mock cannot show it
     _check(spec)
     return spec
+
+
+def default_name(spec: ObservedService) -> str:
+    """Return the name that a service has without `name=`."""
+    if spec.fixture is not None:
+        return name_for(f"${spec.fixture.partition('.')[0]}")
+    if spec.is_named_object:
+        *holders, last = str(spec.target).split(".")
+        is_function = holders and any(route.path == last for route in spec.own_routes)
+        return name_for(MOCK + identifier_for(holders[-1] if is_function else last))
+    return name_for(spec.target)
 
 
 def name_for(target: object) -> str:
@@ -416,12 +503,9 @@ def _check_errors(errors: object, where: str) -> None:
 def _check(spec: ObservedService) -> None:
     where = f"observed service {spec.name!r}"
     _check_errors(spec.errors, where)
-    for one in spec.writes:
-        if not isinstance(one, Write):
-            raise UsageError(f"writes= contains {one!r}", where=where, advice=f"Write write({one!r}).")
     if spec.is_http and isinstance(spec.target, str) and spec.variable is None:
         Address.parse(spec.target)
-    for route in spec.routes:
+    for route in spec.own_routes:
         if spec.is_mail and str(route) != MAIL_SEND.path:
             raise UsageError(
                 f"mail has no route {str(route)!r}",

@@ -108,8 +108,9 @@ def _endpoint(
     else:
         cls = EffectClass.READ
     own_key = None if write is None else write.key
-    aws = aws_operation(route.path) if spec.is_aws else AwsOperation()
-    key = own_key if isinstance(own_key, str) else spec.key or aws.token
+    server = spec.server_of(route)
+    aws = aws_operation(route.path) if server.is_aws else AwsOperation()
+    key = own_key if isinstance(own_key, str) else server.key or aws.token
     if own_key is False or cls is EffectClass.READ:
         key = None
     operation = Operation(
@@ -120,7 +121,7 @@ def _endpoint(
         undoes=tuple(undoes),
         escalates=write is not None and write.alert,
         keyed=key is not None,
-        traits=_traits(spec),
+        traits=_traits(server),
         key_lifetime_s=LIFETIME_S,
     )
     if route.method and (shown_name := redacted_name(name, path_tokens(route.path))) != name:

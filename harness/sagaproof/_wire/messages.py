@@ -194,6 +194,8 @@ class Request(NamedTuple):
     """For a call to a mock, the real class or module that has the method, if it is known."""
     secret_params: tuple[str, ...] = ()
     """The dotted paths of the `params` that the caller treats as credentials."""
+    handles: tuple[object, ...] = ()
+    """The objects that a method is called on or is given, such as `server` in `server.delete()`."""
 
     @property
     def url(self) -> str:

@@ -109,6 +109,8 @@ class ObservedSystem(System):
         """The notes that say which exceptions its client is assumed to raise."""
         self.awaited_methods: set[str] = set()
         """The plain methods of an object that have returned an awaitable."""
+        self.has_target = not spec.is_named_object
+        """Whether any run has found the object that the declaration names."""
         self.gate: Gate | None = None
         """The gate of the run whose saga is observed."""
         self._guess = UpdateGuess()
@@ -186,7 +188,11 @@ class ObservedSystem(System):
 
     def declares(self, method: str, path: str) -> bool:
         """Whether a request matches a declared route."""
-        return self._match(method, path) is not None
+        return self._match(method, path) is not None or bool(self.borrower_of(method, path))
+
+    def borrower_of(self, method: str, path: str) -> str:
+        """Return the name of the other service whose step a request undoes, if there is one."""
+        return next((name for route, name in self.spec.lent if route.match(method, path) is not None), "")
 
     def created_by(self, value: str) -> Write | None:
         """Return the last write that had this reference in the current run."""
@@ -196,6 +202,11 @@ class ObservedSystem(System):
     def _can_compensate(self, undo: Endpoint, ref: str | None) -> bool:
         """Whether one of the writes that an undo compensates had this reference in the current run."""
         return any(write in undo.undoes for write in self._references.get(ref or "", ()))
+
+    @property
+    def has_step_to_undo(self) -> bool:
+        """Whether this run has applied a write that has an undo."""
+        return self._matcher.has_applied_step
 
     def declared_writes(self) -> list[str]:
         """Return the full names of the declared writes, except alerts."""
@@ -245,6 +256,9 @@ class ObservedSystem(System):
         reverts = reference = match = None
         if endpoint.undoes:
             reference = self._reference_in(endpoint, fields, args)
+            has_id = reference.is_named and self._can_compensate(endpoint, reference.value)
+            if request.handles and not has_id:
+                reference = self._matcher.by_handle(endpoint, request.handles, reference)
             args[str(operation.ref)] = reference.value
             restored = None if self.gate is None else self._guess.restored_call(operation, args)
             reverts = restored if operation.is_update else None
@@ -500,7 +514,9 @@ class ObservedSystem(System):
 
     def _without_mock(self, operation: Operation, target: Target) -> Response:
         """Return the response to a request that no mock has taken, or raise `UsageError`."""
-        if self.spec.canned and (operation.undoes or operation.escalates):
+        endpoint = self._endpoints.get(operation.name)
+        is_canned = self.spec.canned or (endpoint is not None and self.spec.server_of(endpoint.route).canned)
+        if is_canned and (operation.undoes or operation.escalates):
             return CANNED
         advice = "Calls to observed services go to mocks and loopback servers only. Mock this one"
         if operation.undoes or operation.escalates:

@@ -109,10 +109,8 @@ def as_undo(request: Request, path: str, is_reference: Callable[[str], object]) 
     return None
 
 
-def advice_for_service(target: Target, *, is_loopback: bool) -> str:
+def advice_for_service(address: str, route: str) -> str:
     """Return the declaration to add for a write to a service that is not observed."""
-    address, prefix = address_for(target, is_loopback=is_loopback)
-    route = route_for(target.method, target.path.removeprefix(prefix))
     return f"add to systems=: observed({quoted(address)}, writes=[write({quoted(route)})])"
 
 

@@ -40,10 +40,14 @@ _Rows = Mapping[str, Record]
 
 
 class Reference(NamedTuple):
-    """The reference of the object of an undo. Unless it `is_named` in the request, it is a guess."""
+    """The reference of the object of an undo. Unless it `is_named` in the request, it is a guess.
+
+    `steps` are those that have returned the very object which the undo is given, or is called on.
+    """
 
     value: str | None
     is_named: bool
+    steps: tuple[ObservedStep, ...] = ()
 
 
 @dataclass(eq=False)
@@ -89,6 +93,11 @@ class ObservedStep:
             set() if self.response is None else {text for _, text in leaves(plain(self.response.decoded()))}
         )
         return not (returned - words_of(self.fields)).isdisjoint(map(str, values))
+
+    def has_returned(self, value: object) -> bool:
+        """Whether a method has returned this very object."""
+        returned = None if self.response is None else self.response.returned
+        return returned is not None and returned.value is value
 
     def has_amount(self, name: str) -> bool:
         """Whether it has moved an amount of this name. `PUT /stock/mug {"count": 5}` only sets one."""
@@ -196,6 +205,11 @@ class UndoMatcher:
         self._activities: list[tuple[str, Record]] = []
         """The name and the arguments of each activity that was called as a step, with or without effect."""
 
+    @property
+    def has_applied_step(self) -> bool:
+        """Whether a step that has an undo has written a row."""
+        return bool(self._by_row)
+
     def requested(self, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> None:
         """Note that the saga has sent a call as a step."""
         name = endpoint.operation.name
@@ -244,6 +258,10 @@ class UndoMatcher:
         steps = [step for step in self._steps if step.operation in undo.operation.undoes]
         if reference.is_named:
             steps = [step for step in steps if _is_named(step, reference, terms)]
+        elif reference.steps:
+            steps = [step for step in steps if step in reference.steps and not terms.contradicts(step.terms)]
+            # A Mock returns the same object each time, but the saga cannot have it from a lost response.
+            steps = [step for step in steps if not is_in_doubt(step)] or steps
         else:
             steps = [step for step in steps if self._may_be_meant(step, undo, terms, reference)]
             # No reference was found in `{"Instances": [{"InstanceId": "i-1"}]}`, but the undo lists that id.
@@ -370,6 +388,17 @@ class UndoMatcher:
                 return Reference(row[REF], is_named=False)
         # None means that the undo names nothing, like that of a failed step, which has returned no id.
         return Reference(None if None in fields.values() else _argument_as_id(steps, values), is_named=False)
+
+    def by_handle(self, undo: Endpoint, handles: Collection[object], guess: Reference) -> Reference:
+        """Return the reference of an undo such as `server.delete()`, or else the `guess`."""
+        steps = [step for step in self._steps if step.operation in undo.operation.undoes and step.keys]
+        own = [step for step in steps if any(step.has_returned(handle) for handle in handles)]
+        if not own or undo.operation.is_update:
+            return guess
+        value = guess.value
+        if len(own) == 1 and (own[0].ref is not None or len(steps) > 1):
+            value = own[0].ref or own[0].keys[-1]  # so that `a.delete()` is no retry of `b.delete()`
+        return Reference(value, is_named=False, steps=tuple(own))
 
     def _unknown_id(
         self,

@@ -23,16 +23,23 @@ from sagaproof._intercept.secret_arguments import with_secret_arguments
 from sagaproof._sandbox.greenlet_bridge import bridged
 from sagaproof._sandbox.patching import hooked, require
 from sagaproof._wire.messages import MOCK, Effect, Request, Target
+from sagaproof._wire.normalize import is_mock
 
 
 class Observer(Protocol):
     """An observed object, which takes the calls of the Mocks that are its members."""
 
     def handler_of(self, mock: object) -> Callable[[FunctionCall], Any] | None:
-        """Return what handles a call of this Mock, or None if it does not belong to the object."""
+        """Return what handles a call of this Mock, or None if it is no declared method of the object."""
+
+    def handler_of_undeclared(self, mock: object) -> Callable[[FunctionCall], Any] | None:
+        """Return what handles a call that no object declares, or None if it does not belong to this one."""
 
 
 observers: Final[list[Observer]] = []
+
+on_unobserved: Final[list[Callable[[Target, Origin, object, FunctionCall], None]]] = []
+"""These are told of each call of a Mock or of a `Replacement` that no service takes."""
 
 
 @contextmanager
@@ -81,6 +88,9 @@ def _call_mock(original: Callable[..., Any], mock: Any, /, *args: Any, **kwargs:
     for observer in observers:
         if (handle := observer.handler_of(mock)) is not None:
             return handle(call)
+    for observer in observers:
+        if (handle := observer.handler_of_undeclared(mock)) is not None:
+            return handle(call)
     return _offer(origin, call, mock)
 
 
@@ -92,27 +102,31 @@ def _call_function(function: FunctionType, original: FunctionType, /, *args: Any
     if caller is None or not uses:
         return original(*args, **kwargs)
     # One function may replace several. The caller names the one that it calls.
-    origin = max(uses, key=lambda known: known.attribute in caller.f_code.co_names).origin
+    use = max(uses, key=lambda known: known.attribute in caller.f_code.co_names)
     is_async = inspect.iscoroutinefunction(original)
-    return _offer(origin, FunctionCall(original, args, kwargs, caller, origin.nearest, is_async, original))
+    call = FunctionCall(original, args, kwargs, caller, use.origin.nearest, is_async, original)
+    return _offer(use.origin, call, use)
 
 
-def _offer(origin: Origin, call: FunctionCall, mock: object = None) -> Any:
-    """Make a call through the handler if that wants it, and else directly."""
+def _offer(origin: Origin, call: FunctionCall, called: object) -> Any:
+    """Make a call of a Mock or of a `Replacement` through the handler if that wants it, and else directly."""
     __tracebackhide__ = True
+    mock = called if is_mock(called) else None
     http = as_http(origin, call.args, call.kwargs, call.caller, mock)
     target = (
         http.target if http else Target.mock(origin.service, origin.path, effect_of_call(origin, call.caller))
     )
     handler = handler_for(target, is_mock=True)
     if handler is None:
+        for listener in on_unobserved:
+            listener(target, origin, called, call)
         return call.make()
     call = call._replace(origin=origin, http=http)
     if http is not None or package_of(origin.nearest) == "aiohttp":
         call = call._replace(settings=settings_of(mock, origin.owner, call.args, call.caller))
     if http is None:
         request = Request(target, call.send, params=call.named_arguments(), owner=origin.owner)
-        request = with_secret_arguments(request, call)
+        request = with_secret_arguments(request, call)._replace(handles=call.handles())
     else:
         call = call if http.is_wrapper else call._replace(real=http.real, describe=response_of)
         request = Request(target, call.send, http.query, http.headers, http.body, http.timeout_s)

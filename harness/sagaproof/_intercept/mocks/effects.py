@@ -143,7 +143,7 @@ def _looks_like_action(origin: Origin, call: SourceCall) -> bool:
         return effect_of(name) is Effect.WRITE
     # In `messages().send(...).execute()`, the call with the verb stands for the request.
     if name in _VALUE_NAMES or (
-        is_sending(name) and not call.passed and not call.text and _is_on_result(origin.steps)
+        is_sending(name) and not call.passed and not call.text and is_on_result(origin.steps)
     ):
         return False
     if call.is_discarded or is_sending(name):
@@ -213,7 +213,7 @@ def is_accessor(origin: Origin) -> bool:
     if not name.isidentifier() or name.startswith("__") or gets_client(name) or _configures(origin):
         return True
     is_local = effect_of(name) is not Effect.WRITE or name in {"copy", "model_copy"}
-    return is_local and _is_on_result(origin.steps)
+    return is_local and is_on_result(origin.steps)
 
 
 def _configures(origin: Origin) -> bool:
@@ -223,7 +223,7 @@ def _configures(origin: Origin) -> bool:
     return configures_client(name)
 
 
-def _is_on_result(steps: tuple[str, ...]) -> bool:
+def is_on_result(steps: tuple[str, ...]) -> bool:
     """Whether the steps pass through the result of a read or a write."""
     calls = (name for name, following in pairwise(steps) if following == CALL)
     calls = (name for name in calls if not name.startswith("__") and not gets_client(name))

@@ -10,6 +10,7 @@ from contextlib import contextmanager, suppress
 from types import FunctionType, ModuleType
 from typing import Any, Final, NamedTuple
 from unittest import mock
+from weakref import WeakKeyDictionary
 
 from sagaproof._intercept.mocks.origins import (
     CALL,
@@ -46,6 +47,14 @@ replacements: Final[list[Replacement]] = []
 on_change: Final[list[Callable[[], None]]] = []
 
 _watchers: Final[list[Patches]] = []
+
+_places: Final[WeakKeyDictionary[type, tuple[object, str]]] = WeakKeyDictionary()
+"""The module or class, and the attribute, at which each Mock was patched in. The key is its own class."""
+
+
+def patched_at(value: object) -> tuple[object, str] | None:
+    """Return the module or class and the attribute at which a Mock was patched in, if it was."""
+    return _places.get(type(value))
 
 
 def real_behind(function: object) -> object:
@@ -126,6 +135,8 @@ def _record(holder: object, attribute: str, real: object) -> None:
         origin = origin_of_attribute(holder, attribute, real)
         if is_mock(new):
             remember(new, origin)
+            if inspect.ismodule(holder) or inspect.isclass(holder):
+                _places[type(new)] = (holder, attribute)
         else:
             for function, its_origin in _functions_of(new, origin):
                 if function is not its_origin.real:  # as in a real client with other settings

@@ -1,0 +1,233 @@
+"""Complete the declarations of a test with the calls that went unobserved, and print them as source code."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from sagaproof._intercept.unobserved import Pointer, UnobservedCall
+from sagaproof._model.operation import EffectClass
+from sagaproof._search.missed_calls import Miss, may_fail_saga, misses
+from sagaproof._wire.declaration_source import Source
+from sagaproof._wire.declarations import (
+    ObjectName,
+    ObservedService,
+    Route,
+    Write,
+    default_name,
+    observed,
+    write,
+)
+from sagaproof._wire.messages import MOCK
+from sagaproof._wire.suggestions import quoted
+from sagaproof._words import ends_of, is_message, is_undo, nouns_of, removals_of
+
+_SEEN_UNDO: Final = "guess: this undo follows a failure"
+_MESSAGE: Final = "guess: a message cannot be undone"
+_NO_UNDO: Final = 'add undo= or effect="irreversible" if one applies'
+_UNEXPLAINED: Final = "only after a failure: make it the undo= of its step, or add alert=True"
+
+
+class Draft:
+    """The observed services of a test, by name, while they are being completed."""
+
+    def __init__(self, services: Iterable[ObservedService], taken: Collection[str]) -> None:
+        self.services = {spec.name: replace(spec, lent=()) for spec in services}
+        self._taken = {*taken, "tools"}
+        self._comments: dict[tuple[str, Route], str] = {}
+        self.is_changed = False
+
+    def watch(self, name: str) -> None:
+        """Add an object of the test without any route, to see which of its methods are called."""
+        self._service_for(Pointer(name, "__call__"))
+
+    def complete(self, unobserved: Sequence[UnobservedCall], called: Collection[str]) -> bool:
+        """Declare the calls that may matter, given the operations that were `called`. Return if any do."""
+        before = dict(self.services)
+        found = list(misses(self.services.values(), called, unobserved))
+        for miss in found:
+            self._correct(miss)
+        rest = [call for call in unobserved if all(call is not miss.call for miss in found)]
+        for call in sorted(rest, key=lambda call: not call.is_usual):
+            if call.may_write:
+                self._add_write(call)
+            elif may_fail_saga(call):
+                self._add_read(call.pointer)
+        self.is_changed |= self.services != before
+        return self.services != before
+
+    def _service_for(self, pointer: Pointer) -> ObservedService:
+        """Return the service of a call, and add it if it is new."""
+        if pointer.service:
+            return self.services[pointer.service]
+        for spec in self.services.values():
+            if pointer.target == (spec.fixture or (spec.target if isinstance(spec.target, str) else None)):
+                return spec
+        is_address = " " in pointer.route or pointer.target.startswith(MOCK) or pointer.target == "aws"
+        spec = observed(pointer.target if is_address else ObjectName(pointer.target))
+        name, number = spec.name, 1
+        while name in self._taken or name in self.services:
+            number += 1
+            name = f"{spec.name}_{number}"
+        self.services[name] = replace(spec, name=name, source=None)
+        return self.services[name]
+
+    def _add_read(self, pointer: Pointer) -> None:
+        spec, route = self._service_for(pointer), Route.parse(pointer.route)
+        if route not in spec.routes:
+            self.services[spec.name] = replace(spec, reads=(*spec.reads, route))
+
+    def _put(self, service: str, new: Write | None, old: Route | None = None) -> None:
+        """Add a write to a service, in place of the one with the route `old` if there is one."""
+        spec = self.services[service]
+        writes = [new if one.route == old else one for one in spec.writes]
+        if old is None:
+            writes.append(new)
+        self.services[service] = replace(spec, writes=tuple(filter(None, writes)))
+
+    def _correct(self, miss: Miss) -> None:
+        """Move what the test says about a route that is never called to the call that is like it."""
+        server, route = self._service_for(miss.call.pointer), Route.parse(miss.call.pointer.route)
+        for one in self.services[miss.service].writes:
+            if miss.route in one.undos and one.route != miss.route:
+                others = [Route.parse(str(undo)) for undo in one.undos if undo != miss.route]
+                self._put(
+                    miss.service, self._with_undos(miss.service, one, [*others, route], server), one.route
+                )
+            elif one.route == miss.route and route not in self.services[server.name].routes:
+                undos = [route if undo == one.route else undo for undo in one.undos]
+                fitting = tuple(undo for undo in undos if undo.on or bool(undo.method) == bool(route.method))
+                moved = replace(one, route=route, undos=fitting, by=one.by if fitting else None)
+                if server.name == miss.service:
+                    self._put(server.name, moved, one.route)
+                else:
+                    self._put(miss.service, None, one.route)
+                    self._put(server.name, moved)
+
+    def _with_undos(self, service: str, step: Write, undos: list[Route], server: ObservedService) -> Write:
+        if server.name == service:
+            return replace(step, undos=tuple(undos), undo_on=None)
+        lender = replace(server, lent=tuple((route, service) for route in undos))
+        return replace(step, undos=tuple(route.through(server.name) for route in undos), undo_on=lender)
+
+    def _add_write(self, call: UnobservedCall) -> None:
+        server, route = self._service_for(call.pointer), Route.parse(call.pointer.route)
+        if route in server.routes:
+            return
+        if (step := self._step_of(call)) is not None:
+            service, one = step
+            self._put(service, self._with_undos(service, one, [route], server), one.route)
+            self._comments[service, one.route] = _SEEN_UNDO
+            return
+        is_pivot = call.is_usual and is_message(route.name)
+        self._put(server.name, write(str(route), effect="irreversible" if is_pivot else None))
+        self._comments[server.name, route] = (
+            _MESSAGE if is_pivot else _NO_UNDO if call.is_usual else _UNEXPLAINED
+        )
+
+    def _step_of(self, call: UnobservedCall) -> tuple[str, Write] | None:
+        """Return the write that a call probably undoes, with its service."""
+        route = call.pointer.route
+        name = route.rpartition(".")[2]
+        ranked = []
+        for service, spec in self.services.items():
+            for one in spec.writes:
+                step = str(one.route)
+                if one.undos or one.effect is not EffectClass.COMPENSABLE or is_undo(step.rpartition(".")[2]):
+                    continue
+                if self._comments.get((service, one.route)) == _UNEXPLAINED:
+                    continue
+                opposites = {other.rpartition(".")[2] for other in (*removals_of(step), *ends_of(step))}
+                has_its_id = call.names_step == (service, step) or route.startswith(f"{step}.")
+                shared = len(nouns_of(step) & nouns_of(route))
+                if name in opposites or (is_undo(name) and (has_its_id or shared)):
+                    ranked.append(((name in opposites, shared, has_its_id), service, one))
+                elif not call.is_usual and shared and not is_message(name):  # as `detach_disk_from_server`
+                    ranked.append(((False, shared, has_its_id), service, one))
+        best = max(ranked, key=lambda candidate: candidate[0], default=None)
+        return None if best is None else best[1:]
+
+    # Source code
+
+    def lines(self) -> Iterator[str]:
+        """Yield the entries of `systems=`."""
+        for spec in self.services.values():
+            if not spec.writes and not spec.reads and spec.source is None:
+                continue
+            if not spec.writes and not spec.reads and not spec.is_http:
+                continue  # its writes have moved to another service
+            head = ", ".join(_service_arguments(spec))
+            if not spec.writes:
+                yield f"observed({head}),"
+                continue
+            yield f"observed({head}, writes=["
+            for one in spec.writes:
+                comment = self._comments.get((spec.name, one.route))
+                yield f"    write({', '.join(_write_arguments(one))})," + (
+                    f"  # {comment}" if comment else ""
+                )
+            yield "]),"
+
+
+def _service_arguments(spec: ObservedService) -> Iterator[str]:
+    yield _target_of(spec)
+    yield from _keywords(
+        spec.source,
+        name=None if spec.name == default_name(spec) else spec.name,
+        reads=[str(route) for route in spec.reads] or None,
+        key=spec.key,
+        canned=spec.canned or None,
+        app=spec.app,
+        errors=spec.errors,
+    )
+
+
+def _target_of(spec: ObservedService) -> str:
+    if spec.fixture is not None:
+        return f"fixture={quoted(spec.fixture)}"
+    return _expression(spec.target, spec.source, "")
+
+
+def _write_arguments(one: Write) -> Iterator[str]:
+    yield quoted(str(one.route))
+    undos = [str(route) for route in one.undos]
+    is_usual_class = one.alert or one.effect is EffectClass.COMPENSABLE
+    yield from _keywords(one.source, undo=undos[0] if len(undos) == 1 else undos or None)
+    if (server := one.undo_on) is not None:
+        is_named = server.fixture is not None or isinstance(server.target, str)
+        yield from (
+            _keywords(one.source, undo_on=server.fixture or server.target)
+            if is_named
+            else (
+                f"undo_on={(server.source and _target_of(server)) or _expression(server, one.source, 'undo_on')}",
+            )
+        )
+    yield from _keywords(
+        one.source,
+        ref=one.ref,
+        by=one.by,
+        effect=None if is_usual_class else one.effect.name.lower(),
+        idempotent=one.upsert,
+        alert=one.alert or None,
+        key=one.key,
+        name=one.name,
+        replaces=one.replaces and str(one.replaces),
+    )
+
+
+def _keywords(source: Source | None, **values: Any) -> Iterator[str]:
+    return (
+        f"{name}={_expression(value, source, name)}" for name, value in values.items() if value is not None
+    )
+
+
+def _expression(value: object, source: Source | None, keyword: str) -> str:
+    """Return a literal, or else the argument as the test has it."""
+    if type(value) in {str, ObjectName}:
+        return quoted(str(value))
+    if type(value) is list:
+        return f"[{', '.join(map(quoted, value))}]"
+    if type(value) is bool:
+        return repr(value)
+    return (source and source.argument(keyword)) or "..."
