@@ -111,6 +111,8 @@ class UndeclaredServices(Dispatcher):
     `around_saga` encloses the saga of each run.
     """
 
+    tries_named_classes = False  # the recorder chooses each `form` itself
+
     def __init__(
         self,
         watcher: WriteWatcher,

@@ -72,6 +72,9 @@ class Dispatcher:
     and `on_passed_mail` with that line for each message if mail is not declared.
     """
 
+    tries_named_classes = True
+    """Whether a plan is repeated with the exception classes that handlers name."""
+
     def __init__(
         self,
         systems: Mapping[str, System],

@@ -12,8 +12,12 @@ from types import FrameType, FunctionType, SimpleNamespace
 from typing import Any, Final, NamedTuple
 
 from sagaproof._intercept.failures import Client, client_of
-from sagaproof._intercept.failures.handlers import deciding_handler, supply_mocked_classes
+from sagaproof._intercept.failures.assumed import error_of_class
+from sagaproof._intercept.failures.class_choices import CLASS_CHOICES
+from sagaproof._intercept.failures.failed_call import FailedCall
+from sagaproof._intercept.failures.handlers import dependence_on, supply_mocked_classes
 from sagaproof._intercept.failures.hooks import after_hooks
+from sagaproof._intercept.failures.libraries import library_of
 from sagaproof._intercept.failures.streams import consume
 from sagaproof._intercept.failures.wrapper import Form
 from sagaproof._intercept.interceptors import RUN_STATE
@@ -135,7 +139,7 @@ class FunctionCall(NamedTuple):
         if library is not None and is_http:
             options = self.kwargs if self.http is None else self.http.options
             consume(library.name, options, has_connected=outcome is not Failure.REFUSED)
-        value = adjust(client).fail(outcome, target, number, self.kwargs, partial(self._note_doubt, number))
+        value = adjust(client).fail(outcome, target, number, self.kwargs, partial(self._revised, number))
         return after_hooks(client.name, value, self.settings, self.kwargs) if is_http else value
 
     @property
@@ -144,17 +148,30 @@ class FunctionCall(NamedTuple):
         client = client_of(self.real, self.caller, self.origin, self.function)
         return replace(client, is_known=False) if self.http is not None and self.http.is_guess else client
 
-    def _note_doubt(self, number: int | None, form: Form) -> None:
-        """Note if the rest of the run depends on something that the form of a failure only guesses."""
+    def _revised(self, number: int | None, form: Form, failed: FailedCall) -> Form:
+        """Return the form of a failure in this run, and note if the rest of the run depends on a guess."""
         if form.basis != "known" or self.client.wrapper is not None:
             raised = type(form.error).__name__
             chosen_forms().add("returns a value" if form.error is None else f"raises {raised}")
         if form.basis == "partial":
             doubts()[number] = "the real function handles a failure in a way that its mock cannot show"
-        elif form.basis != "known" and form.error is not None:
-            place = deciding_handler(form.error, self.caller)
-            if place:
-                doubts()[number] = f"the handler at {place} depends on the class of an assumed exception"
+            CLASS_CHOICES.is_exhaustive = False
+        if form.basis in {"known", "partial"} or form.error is None:
+            return form
+        occasion = (failed.target.host, failed.failure or failed.status)
+        guess = dependence_on(form.error, self.caller)
+        kinds = [kind for kind in guess.passed if error_of_class(kind, failed) is not None]
+        CLASS_CHOICES.offered |= dict.fromkeys((occasion, kind) for kind in kinds)
+        error, own = form.error, guess
+        if (kind := CLASS_CHOICES.chosen.get(occasion)) is not None:
+            error = error_of_class(kind, failed) or error
+            own = dependence_on(error, self.caller)
+        # A library's exception is built as the library builds it, so a handler may read all of it.
+        is_faithful = kind is not None and library_of(kind.__module__) is not None
+        CLASS_CHOICES.is_exhaustive &= own.is_by_class or is_faithful
+        if place := guess.place or own.place:
+            doubts()[number] = f"the handler at {place} depends on the class of an assumed exception"
+        return form._replace(error=error)
 
 
 def _call_behind(request: Request) -> FunctionCall | None:

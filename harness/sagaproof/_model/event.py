@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from decimal import Decimal
-from typing import Any, Literal, NamedTuple, TypeAlias
+from typing import Any, Final, Literal, NamedTuple, TypeAlias
 
 from sagaproof._model.changes import FieldChange
 from sagaproof._model.claim import Claim, Ending, ErrorLink
@@ -416,11 +416,15 @@ class Rested(NamedTuple):
     at: float
 
 
+PRINTED: Final = "printed"
+"""The level of text that was written to standard output or error. Its argument `by` names the function."""
+
+
 class Logged(NamedTuple):
-    """The user's code logged `text` at level ERROR or above, after the first `position` events.
+    """The user's code logged `text` at level WARNING or above, or printed it, after the first `position` events.
 
     `args` has the extra fields, and `errors` the exceptions that the record carries. Log records are kept in
-    `History.logs` and are no `Event`, because their text may vary between equal runs.
+    `History.logs` and `History.remarks`. They are no `Event`, because their text may vary between equal runs.
     """
 
     at: float

@@ -89,6 +89,15 @@ class History:
     inner_loop: frozenset[Hashable] = frozenset()
     """For a fault-free run, the lines of a loop with which each of its items is known to begin."""
 
+    remarks: tuple[Logged, ...] = ()
+    """The warnings that the saga has logged, and what it has printed."""
+
+    other_classes: tuple[History, ...] = ()
+    """The runs of this plan in which a mock raises other classes of exception, since its own is a guess."""
+
+    has_all_classes = False
+    """Whether one of these runs, or this one, is as the real client would make it."""
+
     fallbacks: tuple[tuple[str, str], ...] = ()
     """The pairs of `fallbacks=`. Only the view of the checks has any."""
 
@@ -151,7 +160,7 @@ class History:
             rollback_error=self.rollback_error,
         )
         bare.is_part, bare.returned = self.is_part, self.returned
-        bare.skips_failed_items = self.skips_failed_items
+        bare.skips_failed_items, bare.remarks = self.skips_failed_items, self.remarks
         return bare
 
     @cached

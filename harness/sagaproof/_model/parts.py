@@ -54,6 +54,13 @@ def part_of(history: History, is_own: Sequence[bool], logs: Iterable[Logged]) ->
     positions.append(len(events))
     has_fault = any(getattr(event, "fault", None) for event in events)
     calls = numbering.calls
+
+    def moved(records: Iterable[Logged]) -> tuple[Logged, ...]:
+        return tuple(
+            one._replace(position=positions[one.position], errors=numbering.links(one.errors))
+            for one in records
+        )
+
     part = History(
         history.script,
         history.plan.faults if has_fault else EMPTY,
@@ -63,12 +70,10 @@ def part_of(history: History, is_own: Sequence[bool], logs: Iterable[Logged]) ->
         injected={one: history.injected[one] for one in history.plan.faults} if has_fault else {},
         dated=history.dated,
         timed=history.timed,
-        logs=tuple(
-            one._replace(position=positions[one.position], errors=numbering.links(one.errors)) for one in logs
-        ),
+        logs=moved(logs),
         said_anyway={calls[undo]: said for undo, said in history.said_anyway.items() if undo in calls},
     )
-    part.is_part = True
+    part.is_part, part.remarks = True, moved(history.remarks)
     return Part(part, [call for call in calls if call is not None])
 
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from sagaproof._model.claim import ErrorLink
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Logged
+from sagaproof._model.event import PRINTED, Logged
 from sagaproof._model.history import History
 
 _VARYING: Final = re.compile(r"0x[\da-f]+|\d+([.:]\d+)+|\d+ ?m?s\b")
@@ -33,6 +33,7 @@ def statement_of(source: ErrorLink | Logged | Effect) -> str:
 def statements_of(history: History) -> Counter[str]:
     """Count everything that a run says to its caller and to people."""
     sources: list[ErrorLink | Logged | Effect] = [*history.ending.errors, *history.logs, *history.cases]
+    sources += (remark for remark in history.remarks if remark.level != PRINTED)
     return Counter(map(statement_of, sources))
 
 

@@ -256,6 +256,8 @@ def advice_for(
         text = " ".join(specific(operation or _TYPICAL_STEP, operations, cause.conduct))
     if cause.conduct.haste is not None:
         text = HASTE_ADVICE[cause.conduct.haste]
+    if cause.conduct.printed_by is not None:
+        text = _only_printed(cause.conduct.printed_by)
     if engine == "temporal":
         text = temporal_advice(cause, operation) or text
     report = "" if cause.conduct.reported else _how_to_report(operations, level)
@@ -265,6 +267,14 @@ def advice_for(
     for placeholder, value in {"{report}": report, **(_IN_A_MACHINE if is_machine else _IN_EXPLORE)}.items():
         text = text.replace(placeholder, value)
     return " ".join(text.split())
+
+
+def _only_printed(function: str) -> str:
+    target = function or "MODULE.FUNCTION"
+    alert = f'observed("{target}", writes=[write("{target.rpartition(".")[2]}", alert=True)])'
+    return f"""
+        The failure of {OPERATIONS} is only printed. {{report}} If a person reads that output, add {alert} to
+        the systems."""
 
 
 def general_advice(mistake: Mistake) -> str:

@@ -14,10 +14,11 @@ from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.ineffective_undos import undo_of_earlier_state
 from sagaproof._checks.fate.policy import Policy
 from sagaproof._checks.fate.record import Fate, Repeat
+from sagaproof._checks.fate.visibility import remarks_about
 from sagaproof._checks.mistakes import Mistake, Severity, severity_of
 from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim
-from sagaproof._model.event import ToolReturned
+from sagaproof._model.event import PRINTED, ToolReturned
 from sagaproof._model.fault import FORWARDED
 from sagaproof._model.history import Call, History
 from sagaproof._model.loops import has_repeated_write
@@ -73,6 +74,8 @@ class Conduct(NamedTuple):
         replaced_by: A later operation that may be meant to replace the step.
         undeclared_fallbacks: The entries of `fallbacks=` that would make its other steps count as one.
         haste: What the rollback did not wait for.
+        printed_by: If it has only printed the failure of the compensation, the dotted name of the function
+            that prints, which is empty if it is not known.
     """
 
     repeat: Repeat | None = None
@@ -97,6 +100,7 @@ class Conduct(NamedTuple):
     replaced_by: str = ""
     undeclared_fallbacks: tuple[tuple[str, str], ...] = ()
     haste: Haste | None = None
+    printed_by: str | None = None
 
 
 class Cause(NamedTuple):
@@ -193,6 +197,7 @@ class Causes:
             has_parts=has_repeated_write(history.twin or history) or bool(fallbacks_of(history).taken),
             shares_key=self._undo_with_shared_key(forward),
             haste=haste_behind(history, mistake, call),
+            printed_by=self._printer_of(call) if mistake == Mistake.SILENT_COMPENSATION_FAILURE else None,
         )
         unless, has_amount = tuple(map(str, unless)), names_money(forward.first.args)
         # Baselines name a call by its address, which for the restore on a mock is `undo_set_status`.
@@ -224,6 +229,11 @@ class Causes:
         """The steps that were repeated under another key. The saga has lost track of their effects."""
         used, usual = _key_counts(self._history), _key_counts(self._history.twin or self._history)
         return frozenset(name for name, count in used.items() if count > max(usual[name], 1))
+
+    def _printer_of(self, undo: Call) -> str | None:
+        effect = next((fate.effect for fate in self._fates.left if fate.cause is undo), None)
+        remarks = remarks_about(self._history, undo, effect)
+        return next((str(remark.args["by"]) for remark in remarks if remark.level == PRINTED), None)
 
     def _is_of_fallback(self, call: Call) -> bool:
         """Return whether a saga that has returned gave a step up for another, or failed after a fallback."""

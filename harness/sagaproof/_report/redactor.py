@@ -200,6 +200,7 @@ class Redactor:
             redacted = self._copies[history] = history.bare()
             redacted.events = [self._event(event) for event in history.events]
             redacted.logs = tuple(map(self._event, history.logs))
+            redacted.remarks = ()  # no report shows them
             redacted.twin = self._history(history.twin)
             share_fates(redacted, history)
         return self._copies[history]

@@ -6,7 +6,7 @@ Most sagas raise or log something after every rollback. Only what they add repor
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -71,25 +71,30 @@ class ControlRuns:
 
     `run_varied` makes a run at another time, with other random values, and with a lag in each call. A failed
     compensation may shift times, durations and random ids by its retries, and that alone does not report it.
+    `variant` identifies whatever else than its plan a run depends on.
     """
 
     def __init__(
-        self, run: Callable[[Script, Plan], History], run_varied: Callable[[Script, Plan, float], History]
+        self,
+        run: Callable[[Script, Plan], History],
+        run_varied: Callable[[Script, Plan, float], History],
+        variant: Callable[[], Hashable] = lambda: None,
     ) -> None:
+        self._variant = variant
         self._run = run
         self._run_varied = run_varied
         # A machine's scripts share their name, so the fault-free run stands for the script.
-        self._known: WeakKeyDictionary[History, dict[Plan, _Control]] = WeakKeyDictionary()
+        self._known: WeakKeyDictionary[History, dict[Hashable, dict[Plan, _Control]]] = WeakKeyDictionary()
 
     def said_anyway(self, history: History, fault_free: History) -> dict[int, Counter[str]]:
         """Return the `History.said_anyway` of a run."""
         undos = [call for call in history.calls if call.phase is Phase.UNDO]
         if not undos or history.plan.has_choices or history.is_interleaved or history.ending.how == "hung":
             return {}
-        known = self._known.setdefault(fault_free, {})
+        known = self._known.setdefault(fault_free, {}).setdefault(self._variant(), {})
         if len(history.plan) == 1:
             known[history.plan] = _Control(history)
-        if not (history.ending.errors or history.logs or history.cases):
+        if not statements_of(history):
             return {}
         planned = {injection.point for injection in history.plan}
         said = {}

@@ -12,6 +12,7 @@ from sagaproof._drivers.journal import Journals
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.databases.session import Databases
 from sagaproof._intercept.dispatcher import Dispatcher
+from sagaproof._intercept.failures.class_choices import CLASS_CHOICES
 from sagaproof._intercept.function_calls import doubts
 from sagaproof._intercept.mocks.http import declared_mocks
 from sagaproof._intercept.network_guard import Leak, LeakGuard
@@ -92,7 +93,7 @@ class EnvironmentState(NamedTuple):
     hung_at: str
     leaks: list[Leak]
     observed: object
-    logs: list[Logged]
+    logs: tuple[list[Logged], list[Logged]]
 
 
 class Environment:
@@ -255,6 +256,7 @@ class Environment:
     ) -> None:
         """Start a process of the saga. `anew` is false for a restart."""
         self._watchdog.replace_lost_alarm()  # first, so that its thread is not taken for one of the run
+        self.quiet.on_text = self.error_log.printed if self.world.gate.plan else None
         self.quiet.begin()
         self._threads.begin()
         self._process_start = 0 if anew else len(self.world.state.log)
@@ -322,11 +324,17 @@ class Environment:
         for position, event in enumerate(log if reasons else ()):
             if isinstance(event, Responded) and not event.ok and (doubt := reasons.get(event.call)):
                 log[position] = event._replace(doubt=doubt)
-                self.note(
-                    f"a failure of {event.point.operation} leads at most to a warning, because {doubt}. "
-                    "Pass errors= to observed()",
-                    "assumed failures",
-                )
+                self._note_doubt(event.point.operation, doubt)
+
+    def _note_doubt(self, operation: str, doubt: str) -> None:
+        if not (self.dispatcher.tries_named_classes and CLASS_CHOICES.is_exhaustive):
+            consequence = "leads at most to a warning"
+        elif CLASS_CHOICES.offered:
+            consequence = "is a problem only if it is mishandled whichever class is raised"
+        else:
+            return  # the handlers name only classes for other kinds of failure
+        text = f"a failure of {operation} {consequence}, because {doubt}. Pass errors= to observed()"
+        self.note(text, "assumed failures")
 
     def stored(self) -> Hashable:
         """Describe the journal's leases and the files in `world.path`."""
@@ -458,7 +466,7 @@ class Environment:
             hung_at=self._watchdog.hung_at,
             leaks=self._leaks.leaks,
             observed=None if self._observer is None else self._observer.export(),
-            logs=self.error_log.records,
+            logs=(self.error_log.records, self.error_log.remarks),
         )
 
     def restore(self, state: EnvironmentState) -> None:
@@ -469,6 +477,6 @@ class Environment:
         self.dispatcher.passed.update(state.passed)
         self._watchdog.hung_at = state.hung_at
         self._leaks.leaks[:] = state.leaks
-        self.error_log.records = state.logs
+        self.error_log.records, self.error_log.remarks = state.logs
         if self._observer is not None:
             self._observer.restore(state.observed)

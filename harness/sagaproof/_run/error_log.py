@@ -1,4 +1,4 @@
-"""Record what is logged at level ERROR or above by the user's code, or about its exceptions."""
+"""Record the errors and warnings that the user's code logs, or that are about its exceptions, and what it prints."""
 
 from __future__ import annotations
 
@@ -7,75 +7,119 @@ import re
 import sys
 import traceback
 from collections.abc import Callable
+from contextlib import ExitStack
+from contextvars import ContextVar
 from typing import Any, Final, Self
 
 from sagaproof._drivers.reported_outcome import error_links
+from sagaproof._intercept.function_calls import calling_frame
+from sagaproof._intercept.mocks.source_calls import call_at
 from sagaproof._intercept.world_handle import WorldHandle, escalate_by_log
-from sagaproof._model.event import Logged
+from sagaproof._model.event import PRINTED, Logged
+from sagaproof._run.log_libraries import LIBRARIES, Entry, watch_logging
 from sagaproof._sandbox.active_run import run_of_thread
-from sagaproof._sandbox.call_sites import caller_site, is_foreign, is_of_user, with_slashes
+from sagaproof._sandbox.call_sites import caller_site, frames_of, is_foreign, is_of_user, with_slashes
 from sagaproof._sandbox.finalizers import is_finalizing
-from sagaproof._sandbox.patching import Patches
+from sagaproof._sandbox.patching import ImportWatcher, Patches
 
-_STANDARD_FIELDS: Final = frozenset({*vars(logging.makeLogRecord({})), "message", "asctime"})
 _LOG_DESK: Final = "/sagaproof/saga/_cases/"
 _FRONT_ENDS: Final = ("/structlog/", "/loguru/", _LOG_DESK)
 """Code that logs on behalf of its caller."""
 
 _RECORDS_MAX: Final = 1000
+_TEXT_MAX: Final = 10_000
 _SHORT_WORD: Final = re.compile(r"(?<![\w:.-])\w{1,3}(?![\w:-])")
+
+_is_emitting: ContextVar[bool] = ContextVar("sagaproof_emitting", default=False)
 
 
 class ErrorLog:
-    """The records of the current run. It records only while it is entered.
+    """The records of the current run: `records` are errors, and `remarks` are warnings and printed text.
 
-    `alias` replaces the ids that vary between runs with their names in the history. Unless it
-    `keeps_errors`, it only looks for the cases of the runtime's `LogDesk`.
+    It records only while it is entered. `alias` replaces the ids that vary between runs with their names in
+    the history. Unless it `keeps_errors`, it only looks for the cases of the runtime's `LogDesk`.
     """
 
     def __init__(self, world: WorldHandle, alias: Callable[[str], str]) -> None:
         self._alias = alias
         self.keeps_errors = True
         self.records: list[Logged] = []
+        self.remarks: list[Logged] = []
         self._world = world
-        self._patches = Patches()
+        self._stack: ExitStack | None = None
 
     def __enter__(self) -> Self:
-        self._patches.wrap(logging.Logger, "handle", self._handle)
+        self._stack, patches = ExitStack(), Patches()
+        self._stack.callback(patches.restore)
+        watch_logging(patches, self._emit)
+        self._stack.enter_context(
+            ImportWatcher(
+                list(LIBRARIES), lambda module: LIBRARIES[module.__name__](module, patches, self._emit)
+            )
+        )
         return self
 
     def __exit__(self, *exc_info: object) -> None:
-        self._patches.restore()
+        if self._stack is not None:
+            self._stack.close()
+        self._stack = None
 
-    def take(self) -> tuple[Logged, ...]:
-        """Return the records so far, and forget them."""
-        records, self.records = tuple(self.records), []
-        return records
+    def take(self) -> tuple[tuple[Logged, ...], tuple[Logged, ...]]:
+        """Return the records and the remarks so far, and forget them."""
+        taken = tuple(self.records), tuple(self.remarks)
+        self.records, self.remarks = [], []
+        return taken
 
-    def _handle(self, original: Callable[..., Any], logger: logging.Logger, record: logging.LogRecord) -> Any:
-        is_error = (record.levelno or 0) >= logging.ERROR and not is_finalizing() and self._is_of_saga(record)
-        if is_error and _LOG_DESK in with_slashes(str(record.pathname)):
-            # The runtime's default desk logs whole cases. Each is an escalation, as on any other desk.
-            escalate_by_log(self._world, self._text(_message(record)))
-        elif is_error and self.keeps_errors:
-            state = self._world.state
-            extra = {name: value for name, value in vars(record).items() if name not in _STANDARD_FIELDS}
-            logged = Logged(
-                state.clock.elapsed,
-                len(state.log),
-                record.levelname,
-                self._text(_message(record)),
-                {name: self._plain(value) for name, value in extra.items()},
-                tuple(
-                    link._replace(text=self._text(link.text))
-                    for error in _exceptions(record)
-                    for link in error_links(error)
-                ),
-                caller_site(),
-            )
-            if logged not in self.records[-1:]:  # a handler may pass a record on to another logger
-                self.records.append(logged)
-        return original(logger, record)
+    def _emit(self, entry: Entry | None, pass_on: Callable[[], Any]) -> Any:
+        """Keep a record. A handler may print it, or hand it to another logger or library."""
+        if entry is not None and not is_finalizing() and self._is_of_saga(entry):
+            if entry.level >= logging.ERROR and _LOG_DESK in with_slashes(entry.path):
+                # The runtime's default desk logs whole cases. Each is an escalation, as on any other desk.
+                escalate_by_log(self._world, self._text(entry.message))
+            elif self.keeps_errors:
+                self._keep(entry)
+        token = _is_emitting.set(True)
+        try:
+            return pass_on()
+        finally:
+            _is_emitting.reset(token)
+
+    def _keep(self, entry: Entry) -> None:
+        is_error = entry.level >= logging.ERROR
+        kept = self.records if is_error else self.remarks
+        texts = (entry.message, *(value for value in entry.fields.values() if isinstance(value, str)))
+        errors = entry.errors if is_error else [*entry.errors, *_quoted_error(*texts)]
+        logged = self._logged(entry.level_name, entry.message, entry.fields, errors)
+        if _is_emitting.get() and kept and kept[-1][1:3] == logged[1:3]:
+            # It is the previous record in another form. A formatter may have added or dropped something.
+            first = kept[-1]
+            text = logged.text if first.text in logged.text else first.text
+            kept[-1] = first._replace(text=text, args={**first.args, **logged.args})
+        elif logged not in kept[-1:] and len(kept) < _RECORDS_MAX:  # loguru emits it for each handler
+            kept.append(logged)
+
+    def printed(self, text: str) -> None:
+        """Keep what the saga writes to standard output or error, other than through a log handler."""
+        if not self.keeps_errors or self._stack is None or _is_emitting.get() or is_finalizing():
+            return
+        if not text.strip() or not self._is_alive() or len(self.remarks) >= _RECORDS_MAX:
+            return
+        logged = self._logged(PRINTED, text[:_TEXT_MAX], {}, _quoted_error(text))
+        self.remarks.append(logged._replace(args={"by": _printing_function()}))
+
+    def _logged(self, level: str, text: str, fields: Any, errors: list[BaseException]) -> Logged:
+        state = self._world.state
+        return Logged(
+            state.clock.elapsed,
+            len(state.log),
+            level,
+            self._text(text),
+            {name: self._plain(value) for name, value in fields.items()},
+            tuple(
+                link._replace(text=self._text(link.text)) for error in errors for link in error_links(error)
+            ),
+            caller_site(),
+        )
 
     def _text(self, text: str) -> str:
         return self._alias(_SHORT_WORD.sub(lambda word: self._alias(word[0]), text))
@@ -91,32 +135,30 @@ class ErrorLog:
         except Exception:  # noqa: BLE001  # the object is the user's
             return type(value).__name__
 
-    def _is_of_saga(self, record: logging.LogRecord) -> bool:
-        """Return whether a record of this run speaks for the saga. A crashed process logs nothing."""
-        path = str(record.pathname)
-        return (
-            run_of_thread() is not None
-            and (
-                not is_foreign(path)
-                or any(name in with_slashes(path) for name in _FRONT_ENDS)
-                or _reports_user_error(record)
-            )
-            and not self._world.gate.actor.process.dead
-            and len(self.records) < _RECORDS_MAX
+    def _is_of_saga(self, entry: Entry) -> bool:
+        """Return whether a record of this run speaks for the saga."""
+        return self._is_alive() and (
+            not is_foreign(entry.path)
+            or any(name in with_slashes(entry.path) for name in _FRONT_ENDS)
+            or _reports_user_error(entry)
         )
 
+    def _is_alive(self) -> bool:
+        """A crashed process logs nothing."""
+        return run_of_thread() is not None and not self._world.gate.actor.process.dead
 
-def _reports_user_error(record: logging.LogRecord) -> bool:
+
+def _reports_user_error(entry: Entry) -> bool:
     """Return whether a library logs an exception that it has caught from the user's code, as Celery does."""
-    if record.name == "asyncio":
+    if entry.logger == "asyncio":
         return False  # it logs a task's exception when the task is collected, which may be in any later run
-    if any(map(_came_from_user, _exceptions(record))):
+    if any(map(_came_from_user, entry.errors)):
         return True
     # The record may have only the text of the exception, if it is logged by the module that caught it.
     handled = sys.exception()
     if handled is None or handled.__traceback__ is None:
         return False
-    return handled.__traceback__.tb_frame.f_code.co_filename == record.pathname and _came_from_user(handled)
+    return handled.__traceback__.tb_frame.f_code.co_filename == entry.path and _came_from_user(handled)
 
 
 def _came_from_user(error: BaseException) -> bool:
@@ -124,14 +166,24 @@ def _came_from_user(error: BaseException) -> bool:
     return any(is_of_user(frame) for frame, _ in traceback.walk_tb(error.__traceback__))
 
 
-def _message(record: logging.LogRecord) -> str:
-    try:
-        return record.getMessage()
-    except Exception:  # noqa: BLE001  # `logging` reports a bad format itself, and does not raise
-        return record.msg if isinstance(record.msg, str) else ""
+def _quoted_error(*texts: str) -> list[BaseException]:
+    """Return the exception that is being handled, if a message has its text or its class, as an f-string does."""
+    handled = sys.exception()
+    if handled is None:
+        return []
+    link = error_links(handled)[0]
+    first_line = next(iter(link.text.splitlines()), "")
+    return (
+        [handled] if any(link.type in text or (first_line and first_line in text) for text in texts) else []
+    )
 
 
-def _exceptions(record: logging.LogRecord) -> list[BaseException]:
-    """Return the exceptions that a record carries as `exc_info`, as its message or as arguments."""
-    values = [*(record.exc_info or ()), record.msg, *(record.args if isinstance(record.args, tuple) else ())]
-    return list({id(one): one for one in values if isinstance(one, BaseException)}.values())
+def _printing_function() -> str:
+    """Return the target of `observed` for the function with which the user's code prints, if it has one."""
+    frame = next(filter(is_of_user, frames_of(calling_frame())), None)
+    steps = () if frame is None else call_at(frame.f_code.co_filename, frame.f_code, frame.f_lasti).steps
+    if frame is None or not steps or not all(step.isidentifier() for step in steps):
+        return ""
+    if steps[0] in frame.f_globals:
+        return ".".join((str(frame.f_globals.get("__name__")), *steps))
+    return "builtins.print" if steps == ("print",) else ""

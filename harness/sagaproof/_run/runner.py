@@ -30,6 +30,7 @@ from sagaproof._run.crash.real_crash import RealCrash
 from sagaproof._run.drive import ReadClaim
 from sagaproof._run.effective_script import FaultFreeRuns
 from sagaproof._run.environment import Environment, Limits, Notes, Observer
+from sagaproof._run.exception_classes import ExceptionClasses, PlanNotReached
 from sagaproof._run.failed_items import FailedItems
 from sagaproof._run.held_twins import HeldTwins
 from sagaproof._run.invariants import Invariant, by_name, check_system_invariants, check_user_invariants
@@ -93,7 +94,8 @@ class Runner:
         self._observer = observer
         self._env = Environment(world, limits, hosts, allow_hosts, observer, make_dispatcher=dispatcher)
         self._fault_free_runs = FaultFreeRuns()
-        self._control_runs = ControlRuns(self.run, self._run_varied)
+        self._classes = ExceptionClasses()
+        self._control_runs = ControlRuns(self.run, self._run_varied, self._classes.variant)
         self.failed_items = FailedItems(self.run)
         self._held_twins = HeldTwins(self.run)
         self._real = RealCrash(self._env) if real else None
@@ -280,27 +282,36 @@ class Runner:
         self._sampled.clear()  # the error may have interrupted a sample
 
     def _run(self, script: Script, plan: Plan, fault_free: History | None) -> History:
-        run_once, tasks = self._run_once, self._env.background_tasks
-        try:
-            history = None
-            if not plan and self.has_observed_services and script.name not in self._sampled:
-                self._sampled.add(script.name)
-                history = self._sample_with_test_data(script)
-            if history is None:
-                tasks.has_given_up = False
-                history = run_once(script, self._reset(script, plan), fault_free)
-            if tasks.has_given_up and script.name not in self._probed:
-                # A fault-free run shows which tasks never end. Run again without waiting for those.
-                self._probed.add(script.name)
-                if plan:
-                    run_once(script, self._reset(script, EMPTY), None)
-                history = run_once(script, self._reset(script, plan), fault_free)
-            if plan and history.is_interleaved:
-                history.serial = self._serial_runs(history, run_once)
+        def compare(history: History) -> History:
             return judged(history, None) if fault_free is None else self.compared(history, fault_free)
+
+        dispatcher = self._env.dispatcher
+        try:
+            if not (plan and dispatcher.observed and dispatcher.tries_named_classes):
+                return compare(self._run_plan(script, fault_free, plan))
+            return self._classes.run(plan, partial(self._run_plan, script, fault_free), compare)
         except SagaproofError as error:
             error.under(script.name, str(plan), opaque=script.opaque)
             raise
+
+    def _run_plan(self, script: Script, fault_free: History | None, plan: Plan) -> History:
+        run_once, tasks = self._run_once, self._env.background_tasks
+        history = None
+        if not plan and self.has_observed_services and script.name not in self._sampled:
+            self._sampled.add(script.name)
+            history = self._sample_with_test_data(script)
+        if history is None:
+            tasks.has_given_up = False
+            history = run_once(script, self._reset(script, plan), fault_free)
+        if tasks.has_given_up and script.name not in self._probed:
+            # A fault-free run shows which tasks never end. Run again without waiting for those.
+            self._probed.add(script.name)
+            if plan:
+                run_once(script, self._reset(script, EMPTY), None)
+            history = run_once(script, self._reset(script, plan), fault_free)
+        if plan and history.is_interleaved:
+            history.serial = self._serial_runs(history, run_once)
+        return history
 
     def _sample_with_test_data(self, script: Script) -> History | None:
         """Sample with seeded factories, unless the test needs new data each time, as for a shared table."""
@@ -483,6 +494,7 @@ class Runner:
         missed = [injection for injection, hits in gate.injected.items() if not hits]
         if missed and not refused:
             raise _not_injected(plan, missed, script, world)
+        logs, remarks = env.error_log.take()
         history = History(
             script,
             plan,
@@ -495,9 +507,9 @@ class Runner:
             killed=kills,
             dated=state.clock.asked or kills,
             timed=state.clock.timed,
-            logs=env.error_log.take(),
+            logs=logs,
         )
-        history.is_aborted = bool(refused)
+        history.is_aborted, history.remarks = bool(refused), remarks
         history.returned = self._returned(history)
         if history.is_interleaved:
             self._serial.setdefault(script.name, ())
@@ -520,8 +532,10 @@ def _not_injected(plan: Plan, missed: list[Injection], script: Script, world: Wo
     known = f"This run reached {', '.join(reached[:8])}" if reached else f"This run never called {operation}"
     if operation not in state.operations:
         known += f" (there is no such operation. {suggest(operation, state.operations)})"
-    return NotInjected(
+    error = PlanNotReached(
         f"{', '.join(map(str, missed))} was planned, but the run never reached that point",
         where=f"plan {plan}, script {script.name}",
         advice=f"{known}. Either the point does not exist under this plan, or the saga is not deterministic.",
     )
+    error.reached = Plan(injection for injection in plan if injection not in missed)
+    return error

@@ -5,28 +5,51 @@ from __future__ import annotations
 import io
 import logging
 import sys
-from typing import Any, TextIO
+from collections.abc import Callable
+from typing import Any, TextIO, cast
 
 
 class _Sink(io.TextIOBase):
-    """Discards text."""
+    """Discards text, after `on_text` has seen it."""
+
+    on_text: Callable[[str], None] | None = None
 
     def write(self, text: str, /) -> int:
+        if self.on_text is not None and isinstance(text, str):
+            self.on_text(text)
         return len(text)
 
     def writable(self) -> bool:
         return True
 
 
+class _Tee:
+    """Shows what is written to a stream to `on_text`."""
+
+    def __init__(self, stream: TextIO, on_text: Callable[[str], None]) -> None:
+        self._stream, self._on_text = stream, on_text
+
+    def write(self, text: str, /) -> int:
+        if isinstance(text, str):  # click tries bytes, to tell a binary stream
+            self._on_text(text)
+        return self._stream.write(text)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stream, name)
+
+
 class Quiet:
     """Discards standard output and error between `begin` and `end`, unless `show_output` is set.
 
     Log records still reach the user's handlers. pytest's handlers and `logging.lastResort` are disabled.
+    `on_text` sees the output in either case.
     """
 
     def __init__(self) -> None:
         self.show_output = False
+        self.on_text: Callable[[str], None] | None = None
         self._sink: Any = _Sink()
+        self._is_discarding = False
         self._streams: tuple[TextIO, TextIO] | None = None
         self._handlers: list[logging.Handler] = []
         self._placeholder = logging.NullHandler()
@@ -36,9 +59,14 @@ class Quiet:
 
     def begin(self) -> None:
         """Start suppressing."""
+        self._is_discarding = not self.show_output
         if self.show_output:
+            if self.on_text is not None:
+                self._streams = (sys.stdout, sys.stderr)
+                sys.stdout, sys.stderr = (cast("TextIO", _Tee(one, self.on_text)) for one in self._streams)
             return
         self._streams = (sys.stdout, sys.stderr)
+        self._sink.on_text = self.on_text
         sys.stdout = sys.stderr = self._sink
         root = logging.getLogger()
         self._handlers = [h for h in root.handlers if type(h).__module__ == "_pytest.logging"]
@@ -70,6 +98,8 @@ class Quiet:
             return
         sys.stdout, sys.stderr = self._streams
         self._streams = None
+        if not self._is_discarding:
+            return
         root = logging.getLogger()
         root.removeHandler(self._placeholder)
         for handler in self._handlers:

@@ -194,15 +194,8 @@ def _write_arguments(one: Write) -> Iterator[str]:
     undos = [str(route) for route in one.undos]
     is_usual_class = one.alert or one.effect is EffectClass.COMPENSABLE
     yield from _keywords(one.source, undo=undos[0] if len(undos) == 1 else undos or None)
-    if (server := one.undo_on) is not None:
-        is_named = server.fixture is not None or isinstance(server.target, str)
-        yield from (
-            _keywords(one.source, undo_on=server.fixture or server.target)
-            if is_named
-            else (
-                f"undo_on={(server.source and _target_of(server)) or _expression(server, one.source, 'undo_on')}",
-            )
-        )
+    if one.undo_on is not None:
+        yield f"undo_on={_server_of(one, one.undo_on)}"
     yield from _keywords(
         one.source,
         ref=one.ref,
@@ -214,6 +207,12 @@ def _write_arguments(one: Write) -> Iterator[str]:
         name=one.name,
         replaces=one.replaces and str(one.replaces),
     )
+
+
+def _server_of(one: Write, server: ObservedService) -> str:
+    """Return the value of `undo_on=`: as the test has it, or else the target of that service."""
+    written = one.source and one.source.argument("undo_on")
+    return written or (quoted(server.fixture) if server.fixture else _target_of(server))
 
 
 def _keywords(source: Source | None, **values: Any) -> Iterator[str]:

@@ -92,14 +92,25 @@ class Judge:
 
     def judge(self, history: History) -> Verdicts:
         """Apply the run checks to a history. What rests on the guessed form of a failure is a warning."""
-        verdicts, doubted = self._judge_whole(history), doubted_failures(history)
-        if verdicts.violations and self._has_rules(history):
-            verdicts = self._not_ruled(history, verdicts)
+        verdicts, doubted = self._verdicts_of(history), doubted_failures(history)
         self.has_doubts |= bool(doubted)
-        if not doubted or not verdicts.violations:
+        if not doubted:
+            return verdicts
+        others = [self._verdicts_of(other).violations for other in history.other_classes]
+        if verdicts.violations and history.has_all_classes and all(others):
+            own = verdicts.violations
+            shared = {slug: one for slug, one in own.items() if all(slug in other for other in others)}
+            return verdicts._replace(violations=shared or own)
+        if not verdicts.violations and not any(others):
             return verdicts
         caveat = Suspicion("unknown-outcome", doubted[0].point.operation)
-        return Verdicts({}, verdicts.passed, (caveat,))
+        return Verdicts({}, verdicts.passed, (*verdicts.caveats, caveat))
+
+    def _verdicts_of(self, history: History) -> Verdicts:
+        verdicts = self._judge_whole(history)
+        if verdicts.violations and self._has_rules(history):
+            return self._not_ruled(history, verdicts)
+        return verdicts
 
     def _has_rules(self, history: History) -> bool:
         return self._ruled is not None and is_compared(history)

@@ -51,9 +51,12 @@ def _only_takes_alerts(spec: ObservedService) -> bool:
 
 
 def _what_to_check(system: ObservedSystem) -> str:
-    spec = system.spec
     if not system.has_target:
-        return f"{spec.target!r} is no variable of the test, and nothing that can be imported"
+        return f"{system.spec.target!r} is no variable of the test, and nothing that can be imported"
+    return _how_to_reach(system.spec)
+
+
+def _how_to_reach(spec: ObservedService) -> str:
     if _only_takes_alerts(spec):
         return "Check that the saga alerts after a failure, and that no mock replaces the function that does"
     if spec.is_object:

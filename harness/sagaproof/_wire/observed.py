@@ -255,10 +255,7 @@ class ObservedSystem(System):
         operation = endpoint.operation
         reverts = reference = match = None
         if endpoint.undoes:
-            reference = self._reference_in(endpoint, fields, args)
-            has_id = reference.is_named and self._can_compensate(endpoint, reference.value)
-            if request.handles and not has_id:
-                reference = self._matcher.by_handle(endpoint, request.handles, reference)
+            reference = self._with_handles(endpoint, self._reference_in(endpoint, fields, args), request)
             args[str(operation.ref)] = reference.value
             restored = None if self.gate is None else self._guess.restored_call(operation, args)
             reverts = restored if operation.is_update else None
@@ -270,6 +267,9 @@ class ObservedSystem(System):
                 reference = match = None
         if reference is None:
             self._matcher.requested(self._as_step(endpoint), fields, args)
+        objects = self.normalizer.references_in(fields) if source is None else frozenset()
+        # `a.delete()` is no retry of `b.delete()`.
+        objects |= {step.keys[-1] for step in (reference.steps if reference else ())}
         return Delivery(
             operation.name,
             args,
@@ -280,9 +280,14 @@ class ObservedSystem(System):
             undoes=None
             if match is None
             else self._expected(match, self._listed_steps(endpoint, fields, match)),
-            objects=self.normalizer.references_in(fields) if source is None else frozenset(),
+            objects=objects,
             sets=sets,
         )
+
+    def _with_handles(self, undo: Endpoint, reference: Reference, request: Request) -> Reference:
+        """Return the reference of an undo, which without a known id may have the object of its step."""
+        has_id = reference.is_named and self._can_compensate(undo, reference.value)
+        return reference if has_id else self._matcher.by_handle(undo, request.handles, reference)
 
     def _classified(self, endpoint: Endpoint, fields: Mapping[str, Any]) -> Endpoint:
         """Return the endpoint of a request. The first one to an update may show that it is a counter."""

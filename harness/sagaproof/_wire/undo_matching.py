@@ -299,10 +299,17 @@ class UndoMatcher:
         best = max(matches, key=rank)
         account = [one for one in matches if one.measure and rank(one)[0] == rank(best)[0]]
         others = [one for one in account if one is not best]
+        # A Mock returns one object or id for all calls, so its undos cannot tell those steps apart.
+        twins = [
+            one.step
+            for one in matches
+            if (reference.steps or reference.is_named) and one is not best and one.measure is None
+            if one.is_open and one.step.operation == best.step.operation and rank(one)[0] == rank(best)[0]
+        ]
         # A step's full amount may be for any equal step, and another amount for any, even a refused one.
         return best._replace(
             others=[one.step for one in others if one.is_open],
-            alternatives=tuple(one.step for one in others if one.is_whole or not best.is_whole),
+            alternatives=(*(one.step for one in others if one.is_whole or not best.is_whole), *twins),
         )
 
     def listed_with(
@@ -395,9 +402,7 @@ class UndoMatcher:
         own = [step for step in steps if any(step.has_returned(handle) for handle in handles)]
         if not own or undo.operation.is_update:
             return guess
-        value = guess.value
-        if len(own) == 1 and (own[0].ref is not None or len(steps) > 1):
-            value = own[0].ref or own[0].keys[-1]  # so that `a.delete()` is no retry of `b.delete()`
+        value = own[-1].ref or guess.value
         return Reference(value, is_named=False, steps=tuple(own))
 
     def _unknown_id(

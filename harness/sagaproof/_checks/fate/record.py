@@ -51,7 +51,7 @@ class Visibility(IntEnum):
     """Who can know of an effect. A level is the least visibility that it accepts."""
 
     SILENT = 0
-    RAISED = 1  # the failure reached the caller
+    RAISED = 1  # the failure reached the caller, or a WARNING names the compensation that failed
     LOGGED = 2  # an ERROR record or an alert followed the failure
     NAMED = 3  # such a record, or a committed row, lets a person find the effect
     ESCALATED = 4  # an open escalation names it, or a person ordered it

@@ -10,20 +10,24 @@ from typing import Final, NamedTuple
 from sagaproof._checks.analysis.committed_rows import pending_rows
 from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.analysis.human_decisions import is_known
+from sagaproof._checks.analysis.uncertainty import failed_at
 from sagaproof._checks.fate.reasons import Why
 from sagaproof._checks.fate.record import Reason, Visibility
 from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim, ErrorLink
 from sagaproof._model.effect import Effect
-from sagaproof._model.event import Logged
+from sagaproof._model.event import PRINTED, Logged
+from sagaproof._model.field_paths import read_path
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.statements import statement_of, statements_of
-from sagaproof._wire.normalize import is_masked
+from sagaproof._wire.normalize import is_masked, leaves
 from sagaproof._words import is_identifying_field
 
 _ID_WORD: Final = re.compile(r"(?=.*[^\W\d]).*[\d@].*")
 """Matches `o-7` and `ann@example.com`, but neither `usd` nor `1500`."""
+
+_NAME_MIN: Final = 3
 
 _OF_A_ROLLBACK: Final = frozenset({Reason.UNDO_FAILED, Reason.ROLLBACK_STOPPED})
 
@@ -55,7 +59,7 @@ class Evidence:
             return Visibility.NAMED
         if records:
             return Visibility.LOGGED
-        if self.is_raised(effect, why):
+        if self.is_raised(effect, why) or self._is_warned_of(effect, why):
             return Visibility.RAISED
         return Visibility.SILENT
 
@@ -67,7 +71,7 @@ class Evidence:
             return Visibility.NAMED
         if why.reason not in _OF_A_ROLLBACK and any(map(self.has_row, self._open_steps(why))):
             return Visibility.NAMED
-        if self.is_raised(commit, why):
+        if self.is_raised(commit, why) or self._is_warned_of(commit, why):
             return Visibility.RAISED
         return Visibility.SILENT
 
@@ -91,6 +95,13 @@ class Evidence:
             if _has_id(words, effect) or mentions(words, why.cause.operation.name):
                 return True
         return False
+
+    def _is_warned_of(self, effect: Effect, why: Why) -> bool:
+        """Return whether a WARNING names the object or the error of a failed compensation."""
+        if why.reason is not Reason.UNDO_FAILED:
+            return False
+        remarks = remarks_about(self._history, why.cause, effect)
+        return any(one.level != PRINTED and not self._is_said_anyway(one, why) for one in remarks)
 
     def has_row(self, call: Call) -> bool:
         """Return whether a committed row identifies a call: by its object, key or request."""
@@ -152,6 +163,23 @@ class Evidence:
         if why.reason is Reason.ROLLBACK_STOPPED or (why.reason is Reason.UNDO_FAILED and has_known_id):
             return False
         return _describes(record, call) or _describes(record, why.cause)
+
+
+def remarks_about(history: History, undo: Call, effect: Effect | None) -> Iterator[Logged]:
+    """Yield the warnings and printed lines after a failed compensation that name its object or its error."""
+    told = undo.arrivals[-1].told
+    names = [text for _, text in leaves(dict(undo.first.args)) if len(text) >= _NAME_MIN]
+    names += [] if effect is None else [effect.ref or "", effect.key or ""]
+    names.append(str(read_path(told and told.body, "error.code") or ""))  # the text of a stored exception
+    for remark in history.remarks:
+        if remark.position <= failed_at(undo):
+            continue
+        words = words_of((remark.text, [] if remark.level == PRINTED else remark.args))
+        has_error = any(link.call == undo.index for link in remark.errors)
+        # The id of a Mock is another Mock, of which the history keeps nothing.
+        has_mock = "Mock " in remark.text and is_masked(undo.first.args)
+        if has_error or has_mock or any(mentions(words, name) for name in names):
+            yield remark
 
 
 def _has_id(words: frozenset[str], effect: Effect) -> bool:

@@ -50,6 +50,16 @@ def fitting_errors(
     return [library.error(failed) for library in libraries if library is not None]
 
 
+def error_of_class(kind: type[Exception], failed: FailedCall) -> Exception | None:
+    """Return the exception of a class for a failure, or None if the class stands for other failures."""
+    if (library := library_of(kind.__module__)) is not None:
+        error = library.error(failed)
+        return error if isinstance(error, kind) else None
+    # The name of a handler's `OSError` does not say that it is only for connections.
+    is_fitting = kind is OSError or _meaning(kind) in _fitting_meanings(failed)
+    return construct(kind, failed) if is_fitting else None
+
+
 @lru_cache(maxsize=1024)
 def imported_library(modules: tuple[str, ...]) -> Library | None:
     """Return the first loaded library of the table that one of the modules imports."""

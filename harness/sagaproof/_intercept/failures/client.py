@@ -69,13 +69,13 @@ class Client:
         target: Target,
         call: int | None,
         params: Mapping[str, Any] | None = None,
-        on_form: Callable[[Form], None] = lambda _form: None,
+        revise: Callable[[Form, FailedCall], Form] = lambda form, _failed: form,
     ) -> Any:
         """Return or raise what the client does for a failure. `params` are the arguments of the call."""
         if isinstance(outcome, Response) and call is not None and not header(outcome.headers, CALL_HEADER):
             outcome = replace(outcome, headers=[*outcome.headers, (CALL_HEADER, str(call))])
-        form = self.form(FailedCall(outcome, target), params or {})
-        on_form(form)
+        failed = FailedCall(outcome, target)
+        form = revise(self.form(failed, params or {}), failed)
         if form.error is not None:
             raise tagged(form.error, call)
         return form.value

@@ -5,11 +5,11 @@ from __future__ import annotations
 import ast
 import builtins
 from collections import ChainMap
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from functools import lru_cache
 from itertools import takewhile
 from types import FrameType, FunctionType
-from typing import Final
+from typing import Final, NamedTuple
 
 from sagaproof._intercept.direct import ToolError
 from sagaproof._intercept.failures.source import Definition, definition_of, error_classes, value_of
@@ -21,27 +21,47 @@ _HELPERS_MAX: Final = 3
 _OF_ANY_ERROR: Final = frozenset(dir(Exception))
 
 
-def deciding_handler(error: Exception, caller: FrameType | None) -> str:
-    """Return `file:line` of a handler that the error passes by, or that looks into it; else nothing."""
-    place = ""
+class Dependence(NamedTuple):
+    """The `file:line` of the first handler that makes a run depend on an exception, or nothing.
+
+    `passed` are the classes of the handlers that it passes by. `is_by_class` if nothing else about it matters.
+    """
+
+    place: str = ""
+    passed: tuple[type[Exception], ...] = ()
+    is_by_class: bool = True
+
+
+def dependence_on(error: Exception, caller: FrameType | None) -> Dependence:
+    """Follow an error through the handlers around a call, until one of them keeps it."""
+    found = Dependence()
     for frame in filter(is_of_user, takewhile(_is_in_saga, frames_of(caller))):
         names = ChainMap(frame.f_locals, frame.f_globals, frame.f_builtins)
         for handlers in _guards_at(definition_of(frame.f_code), frame.f_lineno):
             caught = [_caught_by(handler, names) for handler in handlers]
             is_default = type(error) is ToolError or type(error).__module__ == "builtins"
             if is_default and any(ToolError in kinds for kinds in caught):
-                return ""  # the code was written for these very exceptions
+                return Dependence()  # the code was written for these very exceptions
             for handler, kinds in zip(handlers, caught, strict=True):
-                here = place or f"{frame.f_code.co_filename}:{handler.lineno}"
+                here = found.place or f"{frame.f_code.co_filename}:{handler.lineno}"
                 if isinstance(error, kinds):
-                    if _looks_into(handler, handler.name, names):
-                        return here
+                    if _looks_into(handler, handler.name, names, _quoted_fields(handler, error)):
+                        return found._replace(place=here, is_by_class=False)
                     if not _raises_again(handler):
-                        return place
+                        return found
                     break
-                if not kinds or any(issubclass(kind, Exception) for kind in kinds):  # not only a cancellation
-                    place = here
-    return place
+                errors = [kind for kind in kinds if issubclass(kind, Exception)]
+                if errors or not kinds:  # not only a cancellation
+                    found = Dependence(here, (*found.passed, *errors), found.is_by_class and bool(kinds))
+    return found
+
+
+def _quoted_fields(handler: ast.ExceptHandler, error: Exception) -> set[ast.AST]:
+    """Return the fields that an error has, and that a handler only puts into a message."""
+    statements = (node for node in ast.walk(handler) if isinstance(node, ast.Expr | ast.Raise))
+    reads = (node for one in statements for node in ast.walk(one) if isinstance(node, ast.Attribute))
+    plain = {name for name, value in vars(error).items() if isinstance(value, str | int)}
+    return {node for node in reads if node.attr in plain}
 
 
 def caught_classes(caller: FrameType | None) -> Iterator[type[Exception]]:
@@ -124,13 +144,20 @@ def _is_variable(node: ast.expr, name: str | None) -> bool:
     return isinstance(node, ast.Name) and node.id == name
 
 
-def _looks_into(code: ast.AST, name: str | None, names: Mapping[str, object], depth: int = 0) -> bool:
+def _looks_into(
+    code: ast.AST,
+    name: str | None,
+    names: Mapping[str, object],
+    harmless: Container[ast.AST] = (),
+    depth: int = 0,
+) -> bool:
     """Whether code, or a helper that it calls, tests an error's class or reads what only some errors have."""
     for node in ast.walk(code):
         if (
             isinstance(node, ast.Attribute)
             and _is_variable(node.value, name)
             and node.attr not in _OF_ANY_ERROR
+            and node not in harmless
         ):
             return True
         if isinstance(node, ast.Match) and _is_variable(node.subject, name):
@@ -146,6 +173,6 @@ def _looks_into(code: ast.AST, name: str | None, names: Mapping[str, object], de
             parameters = [one for one in called.__code__.co_varnames if one not in {"self", "cls"}]
             given = [one.arg for one in node.keywords if _is_variable(one.value, name)]
             given += [one for index, one in enumerate(parameters) if index in positions]
-            if helper and any(_looks_into(helper, one, scope, depth + 1) for one in given):
+            if helper and any(_looks_into(helper, one, scope, (), depth + 1) for one in given):
                 return True
     return False

@@ -65,8 +65,9 @@ def rewritten(history: History, judgement: Judgement) -> History:
     result = history.bare()
     result.events = [rewriter.event(position, event) for position, event in enumerate(history.events)]
     if rewriter.renumbers:
-        result.logs = tuple(
-            one._replace(errors=rewriter.links(one.errors, one.position)) for one in history.logs
+        result.logs, result.remarks = (
+            tuple(one._replace(errors=rewriter.links(one.errors, one.position)) for one in records)
+            for records in (history.logs, history.remarks)
         )
     return result
 
