@@ -421,13 +421,6 @@ def test_the_interceptor_is_left_as_well_when_the_body_raises() -> None:
         assert send_sync("GET", f"{URL}/credits/cr_1").status_code == 200
 
 
-def test_calls_are_not_piled_up_by_the_router(stage: Stage) -> None:
-    for _ in range(5):
-        send_sync("GET", f"{URL}/credits/cr_1")
-    assert httpx_client._ROUTER.calls.call_count == 0
-    assert len(stage.events(Called)) == 5
-
-
 @pytest.mark.usefixtures("stage")
 def test_a_second_interceptor_is_refused_and_the_first_stays() -> None:
     with raises_message(UsageError, "world"):
@@ -489,15 +482,7 @@ def test_a_private_name_that_has_moved_is_reported_and_nothing_stays_patched(mon
         assert send_sync("GET", f"{URL}/credits/cr_1").status_code == 200
 
 
-def test_every_request_to_a_fake_is_built_by_httpx_and_resolved_by_respx(monkeypatch):
-    resolved = []
-    resolve = respx.Router.resolve
-
-    def recording(router, request):
-        resolved.append(str(request.url))
-        return resolve(router, request)
-
-    monkeypatch.setattr(respx.Router, "resolve", recording)
+def test_every_request_to_a_fake_is_built_by_httpx():
     build_request = httpx.Client.build_request
     world = World([Billing()])
     url = f"https://{Billing.hosts[0]}/nowhere"
@@ -505,8 +490,6 @@ def test_every_request_to_a_fake_is_built_by_httpx_and_resolved_by_respx(monkeyp
     with Dispatcher(world.systems, lambda: Gate(world)):
         assert httpx.Client.build_request is build_request
         assert [httpx.get(url).status_code for _ in range(2)] == [404, 404]
-
-    assert resolved == [url, url]
 
 
 def test_cookies_work_while_requests_are_intercepted():

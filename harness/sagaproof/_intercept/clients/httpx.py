@@ -1,7 +1,6 @@
 """Intercept httpx and httpx2 at the innermost transport of a client.
 
-That is below transports that retry, and above respx, pytest-httpx and the network. Requests of httpx are
-served through a respx router; respx does not support httpx2.
+That is below transports that retry, and above respx, pytest-httpx and the network.
 """
 
 from __future__ import annotations
@@ -13,8 +12,8 @@ import os
 import ssl
 import sys
 import time
-from collections.abc import AsyncIterator, Callable, Generator, Iterator, Mapping
-from contextlib import AsyncExitStack, ExitStack, aclosing, closing, contextmanager, suppress
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from contextlib import AsyncExitStack, ExitStack, aclosing, closing, suppress
 from functools import cache, partial
 from http.cookiejar import CookieJar
 from types import ModuleType
@@ -22,11 +21,9 @@ from typing import Any, Final
 from unittest import mock
 
 import httpx
-import respx
-from respx.models import ResolvedRoute, SideEffectError
 
 from sagaproof._intercept.forwarding import Send, is_forwarding
-from sagaproof._intercept.interceptors import PATCHES, Handler, Result, handler_for, is_active, sharing_clock
+from sagaproof._intercept.interceptors import PATCHES, Result, handler_for, is_active, sharing_clock
 from sagaproof._intercept.tagging import tagged, tags_of
 from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._sandbox.patching import require
@@ -45,7 +42,6 @@ _ASYNC_ERRORS: Final = {
 """The texts of an async client come from anyio. A handler that only passes on `str(error)` says nothing."""
 
 _BACKOFF_S: Final = 0.5
-_SERVE: Final = "sagaproof_serve"
 _TEST_HOSTS: Final = frozenset({"testserver", "test", "localhost", "127.0.0.1"})
 """The usual names of the application under test. An application with another name may stand for a service."""
 
@@ -126,9 +122,9 @@ def _handle(original: Callable[..., Any], transport: Any, native: Any) -> Any:
     request = _request(target, native, lambda _: _received(_deliver(original, transport, _copy(native))))
     for delay in _connect_delays(transport):
         with suppress(_library(native).ConnectError):
-            return _respond(handler, request, native)
+            return _native_response(handler.handle(request), native, _ERRORS)
         time.sleep(delay)
-    return _respond(handler, request, native)
+    return _native_response(handler.handle(request), native, _ERRORS)
 
 
 async def _handle_async(original: Callable[..., Any], transport: Any, native: Any) -> Any:
@@ -143,9 +139,9 @@ async def _handle_async(original: Callable[..., Any], transport: Any, native: An
     )
     for delay in _connect_delays(transport):
         with suppress(_library(native).ConnectError):
-            return await _respond_async(handler, request, native)
+            return _native_response(await handler.handle_async(request), native, _ASYNC_ERRORS)
         await asyncio.sleep(delay)
-    return await _respond_async(handler, request, native)
+    return _native_response(await handler.handle_async(request), native, _ASYNC_ERRORS)
 
 
 def _is_own_app(transport: Any, target: Target) -> bool:
@@ -226,54 +222,6 @@ def _received(native: Any) -> Response:
 
 
 # Responses ----------------------------------------------------------------------------------------------
-
-
-class _Route(respx.Route):
-    """A route that calls the function which the request carries."""
-
-    def resolve(self, request: httpx.Request, **_context: Any) -> Any:
-        """Respond without a side effect, whose signature respx would inspect at each request."""
-        return request.extensions.pop(_SERVE)()
-
-
-class _Router(respx.Router):
-    """A router with one route for all requests."""
-
-    def __init__(self) -> None:
-        super().__init__(assert_all_called=False)
-        self.add(_Route())
-
-    @contextmanager
-    def resolver(self, request: httpx.Request) -> Generator[ResolvedRoute, None, None]:  # noqa: ARG002
-        """Record no calls, which the history has, and leave the exception chain of a fault untouched."""
-        yield ResolvedRoute()  # type: ignore[no-untyped-call]
-
-
-_ROUTER: Final = _Router()
-
-
-def _respond(handler: Handler, request: Request, native: Any) -> Any:
-    def serve() -> Any:
-        return _native_response(handler.handle(request), native, _ERRORS)
-
-    if _library(native) is not httpx:
-        return serve()
-    native.extensions[_SERVE] = serve
-    return _ROUTER.handler(native)
-
-
-async def _respond_async(handler: Handler, request: Request, native: Any) -> Any:
-    async def serve() -> Any:
-        return _native_response(await handler.handle_async(request), native, _ASYNC_ERRORS)
-
-    if _library(native) is not httpx:
-        return await serve()
-    native.extensions[_SERVE] = serve
-    try:
-        return await _ROUTER.async_handler(native)
-    except SideEffectError as wrapper:
-        error = wrapper.origin
-    raise error
 
 
 def _native_response(result: Result, native: Any, errors: Mapping[Failure, tuple[str, str]]) -> Any:
