@@ -20,7 +20,6 @@ from tests.intercept import failing_servers
 from tests.messages import raises_message
 
 from sagaproof._inject.gate import Gate
-from sagaproof._intercept.clients import httpx as httpx_client
 from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._model.event import Called, Event, Responded
 from sagaproof._model.plan import EMPTY, Plan

@@ -75,6 +75,10 @@ class Delay(Protocol):
 def service_reply(admission: Admission, handled: Handled) -> Reply:
     """Return the service's own response."""
     logical, status = admission.logical, handled.status
+    if handled.failure is not None:
+        return Reply(
+            logical.index, admission.point, logical.phase, handled.failure, ok=False, status=None, body=None
+        )
     ok = status < 400
     observed = Observed.ANSWER if ok else Observed.STATUS
     return Reply(

@@ -8,7 +8,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from functools import partial
-from typing import Final, NamedTuple, Self
+from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
@@ -18,6 +18,7 @@ from sagaproof._intercept.forwarding import forward, send_to_app
 from sagaproof._intercept.interceptors import RUN_STATE, Result, intercepting
 from sagaproof._intercept.methods import intercepting_methods
 from sagaproof._intercept.model_endpoint import ModelEndpoint, model_at
+from sagaproof._intercept.mounts.registry import OVERRIDE_GAP, Mounts
 from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._intercept.turns import Turns
 from sagaproof._model.fault import REDIRECTS, Observed
@@ -36,6 +37,9 @@ from sagaproof._wire.vendor import lacks_route
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.system import System, dialect_of
 from sagaproof.errors import UsageError
+
+if TYPE_CHECKING:
+    from sagaproof._intercept.mounts.exchange import Exchange
 
 _NOTES_MAX: Final = 100
 _MOCK_GAP: Final = "calls to mocks"
@@ -80,6 +84,7 @@ class Dispatcher:
         self.on_passed_mail: Callable[[str], None] = lambda _site: None
         self.note: Callable[[str, str], None] = lambda _text, _gap: None
         self.adopt_thread: Callable[[], None] | None = None
+        self.mounts: Mounts | None = None
         self.observed = [system for system in systems.values() if isinstance(system, ObservedSystem)]
         self.normalizer = Normalizer()
         hosts = dict(hosts or {})
@@ -394,7 +399,39 @@ class Dispatcher:
     @guarded
     def handle(self, request: Request) -> Result:
         """Handle the request of a synchronous client."""
-        call = self._decode(request)
+        if (exchange := self._exchange(request)) is None:
+            return self._serve(self._decode(request))
+        with exchange.recorded():
+            exchange.result = self._serve(self._routed(exchange, request))
+        return exchange.result
+
+    @guarded
+    async def handle_async(self, request: Request) -> Result:
+        """Handle the request of an asynchronous client."""
+        if (exchange := self._exchange(request)) is None:
+            return await self._serve_async(self._decode(request))
+        with exchange.recorded():
+            exchange.result = await self._serve_async(await bridged(partial(self._routed, exchange, request)))
+        return exchange.result
+
+    def _exchange(self, request: Request) -> Exchange | None:
+        if self.mounts is None or not self.mounts.by_name:
+            return None
+        return self.mounts.exchange(self._find(request.target), request)
+
+    def _routed(self, exchange: Exchange, request: Request) -> Decoded | Request | Result:
+        """Decode a request to a mounted fake, whose routes may respond in its place."""
+        call = exchange.ask_own_routes()
+        if call is not None:
+            self._gate().count_unrouted()
+        decoded = call or self._decode(request)
+        if isinstance(decoded, Decoded):
+            decoded = decoded._replace(found=exchange.ask_operation(decoded.delivery.operation))
+        if exchange.override is not None and self._is_observing:
+            self.note(exchange.describe_override(), OVERRIDE_GAP)
+        return decoded
+
+    def _serve(self, call: Decoded | Request | Result) -> Result:
         if not isinstance(call, Decoded):
             return call if isinstance(call, Result) else _forwarded(call)
         try:
@@ -402,10 +439,7 @@ class Dispatcher:
         except BackendFailed as error:
             return Result(error.failure)
 
-    @guarded
-    async def handle_async(self, request: Request) -> Result:
-        """Handle the request of an asynchronous client."""
-        call = self._decode(request)
+    async def _serve_async(self, call: Decoded | Request | Result) -> Result:
         if not isinstance(call, Decoded):
             return call if isinstance(call, Result) else await bridged(partial(_forwarded, call))
         try:

@@ -6,13 +6,14 @@ import tempfile
 import zlib
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any, Final, Literal
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 from sagaproof._inject.events import Handler
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.storage_faults import NO_HOOKS, Store
 from sagaproof._intercept.direct import Direct, ErrorFor
 from sagaproof._intercept.durable import durable
+from sagaproof._intercept.mounts.registry import Mounts
 from sagaproof._intercept.tools import Tools, ToolSpec
 from sagaproof._model.operation import EffectClass, EffectName, durable_write, effect_class
 from sagaproof._model.plan import EMPTY
@@ -21,6 +22,9 @@ from sagaproof._world.delivery import Delivery
 from sagaproof._world.system import System
 from sagaproof._world.world import World
 from sagaproof.errors import UsageError, suggest
+
+if TYPE_CHECKING:
+    import respx
 
 _LOG_CASE: Final = ToolSpec(
     "log_case", EffectClass.CONVERGENT, escalates=True, idempotent=True, can_fail=False
@@ -39,6 +43,9 @@ class WorldHandle:
         self.state = World([*systems.values(), self._tools])
         self.gate = Gate(self.state)
         self.direct = Direct(self.state.systems, self._current)
+        self._mounts = Mounts(self.state)
+        if "mount" in systems:  # a system of this name is `world.mount`, as in earlier releases
+            vars(self)["mount"] = systems["mount"]
         self._makers: dict[str, Callable[[WorldHandle], Any]] = {}
         self._made: dict[str, Any] = {}
         self._folder: tempfile.TemporaryDirectory[str] | None = None
@@ -111,6 +118,17 @@ class WorldHandle:
                 advice="Use it in a test decorated with @explore.",
             )
         return self.gate.hooks.together(sagas, preemptions)
+
+    def mount(self, router: respx.Router, /, *fakes: System | str) -> None:
+        """Give a respx router a named route for each operation of these fakes, or of all that speak HTTP.
+
+        A route such as `router["billing.charge"]` records the requests of any HTTP client. The fake responds,
+        unless the test overrides the route; when a list of side effects is used up, it responds again.
+
+        In an ordinary test, a broken invariant of a mounted fake fails the test. Under `@explore`, mount in
+        each run. An overridden call gets its faults but has no effect, and is reported as a gap.
+        """
+        self._mounts.add(router, fakes, has_faults=bool(self.gate.plan))
 
     def provide(self, name: str, make: Callable[[WorldHandle], Any]) -> None:
         """Register a factory for an object that is created on first use and lasts for one run."""
@@ -220,10 +238,12 @@ class WorldHandle:
         self.state.reset()
         self.gate = gate
         self._made.clear()
+        self._mounts.has_begun = True
         self.close()
 
     def close(self) -> None:
-        """Remove the run's temporary directory. The world remains usable."""
+        """Remove the run's temporary directory and its mounts. The world remains usable."""
+        self._mounts.clear()
         if self._folder is not None:
             self._folder.cleanup()
             self._folder = None
@@ -245,6 +265,11 @@ def escalate_by_log(world: WorldHandle, text: str) -> None:
     gate = world.gate
     admission = gate.admit(tools, Delivery(_LOG_CASE.name, {"case": text}))
     gate.reply(admission, gate.resolve(admission))
+
+
+def mounts_of(world: WorldHandle) -> Mounts:
+    """Return the fakes that `world.mount` has mounted."""
+    return world._mounts  # noqa: SLF001
 
 
 def folder_of(world: WorldHandle) -> Path | None:

@@ -34,7 +34,7 @@ from sagaproof._inject.gate import Gate
 from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.mocks.patches import watching_patches
 from sagaproof._intercept.network_guard import LeakGuard
-from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle, mounts_of
 from sagaproof._model.notice import skipped_checks
 from sagaproof._model.plan import EMPTY
 from sagaproof._plugin.early_report import early_report, live_output, remember_failures
@@ -209,7 +209,9 @@ class PytestSession:
                     self._worlds[item.nodeid].fail_if_not_modelled()
                 raise
         if item.nodeid in self._worlds:
-            self._worlds.pop(item.nodeid).fail_on_leaks()
+            world = self._worlds.pop(item.nodeid)
+            world.fail_on_leaks()
+            world.fail_on_broken_invariants()
         return result
 
     @contextmanager
@@ -518,6 +520,7 @@ class FaultFreeWorld:
     ) -> None:
         self.handle = WorldHandle(systems)
         self._dispatcher = Dispatcher(self.handle.state.systems, lambda: self.handle.gate, hosts, allow_hosts)
+        self._mounts = self._dispatcher.mounts = mounts_of(self.handle)
         self._guard = LeakGuard(
             allow_hosts=allow_hosts, sites=self._dispatcher.passed, faked=self._dispatcher.faked
         )
@@ -548,6 +551,13 @@ class FaultFreeWorld:
                 f"error. {self._guard.advice(leak)}",
                 pytrace=False,
             )
+
+    def fail_on_broken_invariants(self) -> None:
+        """Fail the test if a mounted fake has broken an invariant."""
+        __tracebackhide__ = True
+        lines = [f"broken invariant: {text}" for text in dict.fromkeys(self._mounts.broken_invariants())]
+        if lines:
+            pytest.fail("\n".join(lines), pytrace=False)
 
 
 def _with_forecast(item: pytest.Item, progress_line: ProgressLine | None) -> Forecast | ProgressLine | None:

@@ -14,8 +14,9 @@ from sagaproof._intercept.databases.session import Databases
 from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.function_calls import doubts
 from sagaproof._intercept.mocks.http import declared_mocks
+from sagaproof._intercept.mounts.registry import OVERRIDE_GAP
 from sagaproof._intercept.network_guard import Leak, LeakGuard
-from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._intercept.world_handle import WorldHandle, mounts_of
 from sagaproof._model.event import Logged, Responded, ToolRequested
 from sagaproof._model.notice import Notice, detail, note
 from sagaproof._model.operation import Operation
@@ -141,6 +142,7 @@ class Environment:
         self._is_setting_up = self._is_preparing_agent = False
         dispatcher.adopt_thread = self.adopt_thread
         dispatcher.note = self.note
+        dispatcher.mounts = mounts_of(world)
         dispatcher.on_passed_write = self._note_passed_write
         dispatcher.on_passed_mail = self._note_passed_mail
         world.provide("journal", self.journals)
@@ -316,6 +318,7 @@ class Environment:
             for guess, advice in system.assumptions.items():
                 text = f"{guess}; {advice}"
                 self._notes.setdefault(text, Notice("note", system.name, text, guess=guess))
+        self._note_unknown_overrides()
         log, reasons = self.world.state.log, doubts()
         for position, event in enumerate(log if reasons else ()):
             if isinstance(event, Responded) and not event.ok and (doubt := reasons.get(event.call)):
@@ -325,6 +328,13 @@ class Environment:
                     "Pass errors= to observed()",
                     "assumed failures",
                 )
+
+    def _note_unknown_overrides(self) -> None:
+        for text, is_disproved in mounts_of(self.world).overrides():
+            if is_disproved:  # perhaps only by a run with faults
+                self._disproved.add(text)
+            else:
+                self.note(text, OVERRIDE_GAP)
 
     def stored(self) -> Hashable:
         """Describe the journal's leases and the files in `world.path`."""

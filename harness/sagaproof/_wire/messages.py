@@ -194,6 +194,8 @@ class Request(NamedTuple):
     """For a call to a mock, the real class or module that has the method, if it is known."""
     secret_params: tuple[str, ...] = ()
     """The dotted paths of the `params` that the caller treats as credentials."""
+    native: object = None
+    """The request as httpx has built it, for the routes of a mounted fake."""
 
     @property
     def url(self) -> str:

@@ -6,6 +6,7 @@ from typing import Any, NamedTuple
 
 from sagaproof._model.changes import FieldChange
 from sagaproof._model.effect import Amount, Change, Record
+from sagaproof._model.fault import Observed
 from sagaproof._model.timestamps import without_volatile
 from sagaproof._world.keys import KeyEntry
 
@@ -65,7 +66,7 @@ class Handled(NamedTuple):
 
     `events` are the events that it caused. `wire` holds what the dialect needs besides the status and body,
     and is not part of the history. `undone` is what the call has taken back in an observed service, and
-    `replaces` is as in `Effect`.
+    `replaces` is as in `Effect`. With `failure`, the caller observes that in place of a response.
     """
 
     status: int
@@ -77,6 +78,7 @@ class Handled(NamedTuple):
     wire: Any = None
     undone: Undone | None = None
     replaces: tuple[str, ...] = ()
+    failure: Observed | None = None
 
     @property
     def ok(self) -> bool:

@@ -175,7 +175,9 @@ def _target(native: Any) -> Target:
 def _request(target: Target, native: Any, send: Send) -> Request:
     timeout_s = native.extensions.get("timeout", {}).get("read")
     query = native.url.query.decode("ascii")
-    return Request(target, send, query, native.headers.multi_items(), native.content, timeout_s)
+    return Request(
+        target, send, query, native.headers.multi_items(), native.content, timeout_s, native=native
+    )
 
 
 def _copy(native: Any) -> Any:

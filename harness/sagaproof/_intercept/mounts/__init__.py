@@ -1,0 +1,1 @@
+"""`world.mount`: fakes on a respx router of the test. Importing `registry` does not import respx."""
