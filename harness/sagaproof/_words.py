@@ -175,6 +175,17 @@ def ends_of(name: str) -> Iterator[str]:
     return _with_other_verbs(name, _SWITCHES)
 
 
+def opposes(step: str, call: str) -> bool:
+    """Whether a call is named like the opposite of a step, as `detach_disk_from_vm` of `attach_disk_to_vm`."""
+    step, call = (name.rpartition(".")[2] for name in (step, call))
+    if call in {*removals_of(step), *ends_of(step)}:
+        return True
+    (verb, *about), (other, *its) = words_of(step) or [""], words_of(call) or [""]
+    is_opposite = other in {f"un{verb}", f"de{verb}"} or verb in _SWITCHES.get(other, ())
+    is_opposite |= other in {*_REMOVALS.get(verb, ()), *_SWITCHES.get(verb, ())}
+    return is_opposite and about[:1] == its[:1]
+
+
 def _with_other_verbs(name: str, others: dict[str, tuple[str, ...]]) -> Iterator[str]:
     owner, dot, method = name.rpartition(".")
     found = next((word for word in _WORD.finditer(method) if word[0].lower() in others), None)

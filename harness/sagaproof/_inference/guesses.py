@@ -26,6 +26,13 @@ class WriteGuess:
     is_undo_unseen: bool = False
     is_usually_repeated: bool = False
     """It is an upsert only because the fault-free run repeats it."""
+    is_unexplained: bool = False
+    """Only an error path makes it. The audit allows that it is an alert, since it cannot ask."""
+
+    @property
+    def written_options(self) -> dict[str, Any]:
+        """The options for a generated test. An alert would excuse every failure that it follows."""
+        return {"effect": "convergent"} if self.is_unexplained else self.options
 
 
 @dataclass

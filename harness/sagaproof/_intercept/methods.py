@@ -334,7 +334,7 @@ class _Service:
 
 
 def _routes_of(steps: tuple[str, ...]) -> Iterator[str]:
-    """Yield the routes that may name a call: `client.servers.create`, then `servers.create` on that result."""
+    """Yield the routes that may name `client().servers.create`: the whole path, and `servers.create`."""
     yield Origin("", steps).path
     for index, step in enumerate(steps[:-1]):
         if step == CALL:

@@ -108,7 +108,7 @@ class UnobservedCalls:
     def __init__(self) -> None:
         self.calls: dict[Pointer, UnobservedCall] = {}
         self.fakes: list[str] | None = None
-        """The test's names for objects of its own classes, whose calls are not seen unless it declares them."""
+        """The test's names for objects of its own classes. Their calls are seen only if it declares them."""
         self._pointers: dict[object, Pointer] = {}
         self._seen: set[object] = set()
 

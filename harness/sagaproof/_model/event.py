@@ -421,7 +421,7 @@ PRINTED: Final = "printed"
 
 
 class Logged(NamedTuple):
-    """The user's code logged `text` at level WARNING or above, or printed it, after the first `position` events.
+    """The user's code logged `text` at WARNING or above, or printed it, after the first `position` events.
 
     `args` has the extra fields, and `errors` the exceptions that the record carries. Log records are kept in
     `History.logs` and `History.remarks`. They are no `Event`, because their text may vary between equal runs.

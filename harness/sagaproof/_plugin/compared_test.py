@@ -56,9 +56,10 @@ def compare(
 
 
 def _service_of(system: System, item: pytest.Function) -> ObservedService:
-    if isinstance(system, ObservedSystem) and not (system.spec.is_object or system.spec.lent):
-        if isinstance(system.spec.target, str) and system.spec.app is None:
-            return system.spec
+    if isinstance(system, ObservedSystem):
+        spec = system.spec
+        if isinstance(spec.target, str) and spec.app is None and not (spec.is_object or spec.lent):
+            return spec
     raise UsageError(
         f"compare_runs= cannot record the system {system.name!r}",
         where=item.nodeid,

@@ -1,4 +1,4 @@
-"""Record the errors and warnings that the user's code logs, or that are about its exceptions, and what it prints."""
+"""Record the errors and warnings of the user's code or about its exceptions, and what it prints."""
 
 from __future__ import annotations
 
@@ -167,7 +167,7 @@ def _came_from_user(error: BaseException) -> bool:
 
 
 def _quoted_error(*texts: str) -> list[BaseException]:
-    """Return the exception that is being handled, if a message has its text or its class, as an f-string does."""
+    """Return the exception that is being handled, if a message has its text or its class."""
     handled = sys.exception()
     if handled is None:
         return []

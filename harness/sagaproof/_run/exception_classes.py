@@ -28,7 +28,7 @@ class PlanNotReached(NotInjected):
 
 
 class ExceptionClasses:
-    """Makes the runs of one plan, and returns the one that goes furthest, with the others as `other_classes`."""
+    """Makes the runs of one plan. The one with the most undos is its history, and has the others."""
 
     def __init__(self) -> None:
         self._chosen: _Chosen | None = None

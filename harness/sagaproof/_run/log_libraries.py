@@ -93,7 +93,7 @@ def _watch_structlog(library: ModuleType, patches: Patches, emit: Emit) -> None:
 
 
 def _caller_of_structlog() -> str:
-    """Return the file of the caller. An async method logs in a thread, where only structlog's own is known."""
+    """Return the file of the caller. An async method logs in a thread, which shows only structlog's."""
     frames = list(frames_of(calling_frame()))
     for frame in frames:
         module = str(frame.f_globals.get("__name__"))

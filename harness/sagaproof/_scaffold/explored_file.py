@@ -143,7 +143,8 @@ class ExploredFile:
         yield "    writes=["
         for route, write in service.writes.items():
             options = (
-                f", {key}={quoted(v) if isinstance(v, str) else v}" for key, v in write.options.items()
+                f", {key}={quoted(v) if isinstance(v, str) else v}"
+                for key, v in write.written_options.items()
             )
             yield f"        # guess: {write.comment}"
             yield f"        {self._names['write']}({quoted(route)}{''.join(options)}),"

@@ -21,7 +21,7 @@ from sagaproof._wire.declarations import (
 )
 from sagaproof._wire.messages import MOCK
 from sagaproof._wire.suggestions import quoted
-from sagaproof._words import ends_of, is_message, is_undo, nouns_of, removals_of
+from sagaproof._words import is_message, is_undo, nouns_of, opposes
 
 _SEEN_UNDO: Final = "guess: this undo follows a failure"
 _MESSAGE: Final = "guess: a message cannot be undone"
@@ -138,12 +138,12 @@ class Draft:
                     continue
                 if self._comments.get((service, one.route)) == _UNEXPLAINED:
                     continue
-                opposites = {other.rpartition(".")[2] for other in (*removals_of(step), *ends_of(step))}
+                is_opposite = opposes(step, route)
                 has_its_id = call.names_step == (service, step) or route.startswith(f"{step}.")
                 shared = len(nouns_of(step) & nouns_of(route))
-                if name in opposites or (is_undo(name) and (has_its_id or shared)):
-                    ranked.append(((name in opposites, shared, has_its_id), service, one))
-                elif not call.is_usual and shared and not is_message(name):  # as `detach_disk_from_server`
+                if is_opposite or (is_undo(name) and (has_its_id or shared)):
+                    ranked.append(((is_opposite, shared, has_its_id), service, one))
+                elif not call.is_usual and shared and not is_message(name):  # as `drop_table`
                     ranked.append(((False, shared, has_its_id), service, one))
         best = max(ranked, key=lambda candidate: candidate[0], default=None)
         return None if best is None else best[1:]

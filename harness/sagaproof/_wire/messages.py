@@ -196,6 +196,8 @@ class Request(NamedTuple):
     """The dotted paths of the `params` that the caller treats as credentials."""
     handles: tuple[object, ...] = ()
     """The objects that a method is called on or is given, such as `server` in `server.delete()`."""
+    native: object = None
+    """The request as httpx has built it, for the routes of a mounted fake."""
 
     @property
     def url(self) -> str:

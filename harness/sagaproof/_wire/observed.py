@@ -11,7 +11,7 @@ from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
 from sagaproof._model.effect import Change, Record
 from sagaproof._model.field_paths import read_path
-from sagaproof._model.operation import COUNTER, Operation, TableInfo
+from sagaproof._model.operation import COUNTER, EffectClass, Operation, TableInfo
 from sagaproof._wire.aws_batches import ACCEPTED_HEADER
 from sagaproof._wire.declarations import ACTIVITY_KEY, Address, ObservedService, Route, Write
 from sagaproof._wire.dialect import json_response
@@ -521,7 +521,10 @@ class ObservedSystem(System):
         """Return the response to a request that no mock has taken, or raise `UsageError`."""
         endpoint = self._endpoints.get(operation.name)
         is_canned = self.spec.canned or (endpoint is not None and self.spec.server_of(endpoint.route).canned)
-        if is_canned and (operation.undoes or operation.escalates):
+        may_follow_failure = (
+            operation.undoes or operation.escalates or operation.cls is EffectClass.CONVERGENT
+        )
+        if is_canned and may_follow_failure:
             return CANNED
         advice = "Calls to observed services go to mocks and loopback servers only. Mock this one"
         if operation.undoes or operation.escalates:

@@ -24,7 +24,7 @@ _OF_ANY_ERROR: Final = frozenset(dir(Exception))
 class Dependence(NamedTuple):
     """The `file:line` of the first handler that makes a run depend on an exception, or nothing.
 
-    `passed` are the classes of the handlers that it passes by. `is_by_class` if nothing else about it matters.
+    `passed` are the classes of the handlers that it passes by. `is_by_class` if only its class matters.
     """
 
     place: str = ""
