@@ -190,7 +190,7 @@ class Dispatcher:
             MOCK_GAP,
         )
 
-    def passed_by(self, pointer: Pointer, effect: Effect, call: FunctionCall) -> None:
+    def note_unobserved(self, pointer: Pointer, effect: Effect, call: FunctionCall) -> None:
         """Keep a call of an observed object that gets no faults."""
         self._keep_unobserved((pointer, effect), lambda: pointer, effect, call.named_arguments)
 

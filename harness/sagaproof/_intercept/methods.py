@@ -49,7 +49,7 @@ class _Dispatcher(Protocol):
 
     def note_unknown_call(self, system: ObservedSystem, name: str) -> None: ...
 
-    def passed_by(self, pointer: Pointer, effect: Effect, call: FunctionCall) -> None: ...
+    def note_unobserved(self, pointer: Pointer, effect: Effect, call: FunctionCall) -> None: ...
 
     def client_for(self, system: ObservedSystem, client: Client) -> Client: ...
 
@@ -253,7 +253,7 @@ class _Service:
         else:
             effect = Effect.UNKNOWN
             self._dispatcher.note_unknown_call(self._system, origin.path)
-        self._dispatcher.passed_by(self._pointer(origin.path), effect, call)
+        self._dispatcher.note_unobserved(self._pointer(origin.path), effect, call)
         return self._pass_on(steps, call)
 
     def _pointer(self, route: str) -> Pointer:
@@ -324,7 +324,7 @@ class _Service:
             return
         has_changed = before != _state(getattr(instance, "__dict__", {}))
         guess = Effect.READ if only_looks(name) else Effect.LOCAL if is_view(name) else Effect.UNKNOWN
-        self._dispatcher.passed_by(self._pointer(name), Effect.WRITE if has_changed else guess, call)
+        self._dispatcher.note_unobserved(self._pointer(name), Effect.WRITE if has_changed else guess, call)
         if has_changed:
             self._dispatcher.undeclared(
                 f"{self._system.name}.{name} at {caller_site()}",

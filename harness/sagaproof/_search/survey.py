@@ -61,7 +61,8 @@ def _try_draft(
 ) -> Seen | None:
     """Let each call of the draft fail, and return what the saga does. Nothing is judged."""
     systems = {**others, **{name: ObservedSystem(spec) for name, spec in draft.services.items()}}
-    script, called = subject.scripts[0], set()
+    script = subject.scripts[0]
+    called: set[str] = set()
     try:
         systems |= services_for_undos(systems)
         drafted = replace(subject, systems=systems, invariants=(), state=None)
