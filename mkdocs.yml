@@ -61,6 +61,7 @@ plugins:
 nav:
   - Getting started:
       - Overview: README.md
+      - Test a function's rollback: guides/first-test.md
       - Tutorial: tutorial.md
       - Test an agent: guides/agents.md
       - Audit a test suite: guides/audit.md

@@ -176,7 +176,7 @@ def ends_of(name: str) -> Iterator[str]:
 
 
 def opposes(step: str, call: str) -> bool:
-    """Whether a call is named like the opposite of a step, as `detach_disk_from_vm` of `attach_disk_to_vm`."""
+    """Whether a call is named like the opposite of a step, as `detach_ip_from` of `attach_ip_to`."""
     step, call = (name.rpartition(".")[2] for name in (step, call))
     if call in {*removals_of(step), *ends_of(step)}:
         return True

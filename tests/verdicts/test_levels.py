@@ -281,10 +281,11 @@ def log_as_library(hold):
     [
         (nothing, nothing),
         (lambda hold: log.error("rolling back %s", hold), nothing),
-        (nothing, lambda hold: log.warning("rollback of %s failed", hold)),
+        (nothing, lambda hold: log.warning("something went wrong")),
+        (nothing, lambda hold: log.info("rollback of %s failed", hold)),
         (nothing, log_as_library),
     ],
-    ids=["swallowed", "logged-before", "warning", "library"],
+    ids=["swallowed", "logged-before", "vague-warning", "info", "library"],
 )
 def test_a_silent_failed_compensation_fails(before, after):
     assert "no-silent-undo-failure" in checks(run(pay(before, after), plan=UNDO_FAILS))

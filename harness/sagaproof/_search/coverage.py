@@ -46,6 +46,7 @@ class Coverage:
             if full not in self._undos:
                 self._undos[full] = _undos_of(full, history.operations)
         undone = {c.undoes.call for c in history.calls if c.undoes is not None and c.undoes.call is not None}
+        undone.update(history.effects[effect].call for effect in history.undone_by)  # with another step
         self._compensated.update(history.calls[index].operation.full for index in undone)
         if history.script.opaque:
             return

@@ -410,7 +410,7 @@ def observed(
     )
     for one in spec.writes:
         if not isinstance(one, Write):
-            where = f"observed service {name or fixture or target!r}"
+            where = f"observed service {name or default_name(replace(spec, writes=()))!r}"
             raise UsageError(f"writes= contains {one!r}", where=where, advice=f"Write write({one!r}).")
     spec = replace(spec, name=name or default_name(spec), source=source_of_caller())
     if spec.is_activities and key is None:

@@ -212,6 +212,11 @@ def is_masked(args: Mapping[str, Any]) -> bool:
     return any(mark in text for mark in (VARIES, _TIME, REDACTED, " object>"))
 
 
+def is_opaque(text: str) -> bool:
+    """Whether a recorded value only says the class of an object, as `<Mock object>` does."""
+    return text.endswith(" object>")
+
+
 def is_mock(value: object) -> bool:
     """Whether a value is a Mock of `unittest.mock` or of its backport."""
     return hasattr(type(value), "mock_add_spec")

@@ -335,8 +335,10 @@ class ObservedSystem(System):
     def _listed_steps(
         self, undo: Endpoint, fields: Mapping[str, Any], match: StepMatch
     ) -> list[ObservedStep]:
-        """Return the further steps in place whose ids an undo has in one list with that of its own step."""
-        return self._matcher.listed_with(match, undo, fields, self.effects.rows, self.normalizer.known_as)
+        """Return the further steps in place that an undo lists with its own, or removes with its object."""
+        matcher, rows = self._matcher, self.effects.rows
+        listed = matcher.listed_with(match, undo, fields, rows, self.normalizer.known_as)
+        return listed or matcher.parts_of(match, fields, rows)
 
     def _expected(self, match: StepMatch, listed: list[ObservedStep]) -> Undone | None:
         """Return the step of an undo, with the calls of those that it may be meant for instead."""
@@ -344,7 +346,7 @@ class ObservedSystem(System):
         if undone is None or undone.row is None or self.gate is None:
             return undone
         others: set[int] = set()
-        for step in (*match.alternatives, *listed):
+        for step in (*self._matcher.with_parts(match.alternatives), *listed):
             operation = self._endpoints[step.operation].operation
             others.update(self.gate.actor.calls.with_arguments(operation, step.args))
         return undone._replace(others=tuple(sorted(others)))
@@ -569,6 +571,10 @@ class ObservedSystem(System):
         if write.undos and self._writes:
             step = ObservedStep.of(endpoint, delivery.request.fields, delivery.args)
             step = replace(step, response=self._response, ref=ref, keys=[*dict.fromkeys(keys)])
+            step.handles = delivery.request.request.handles
+            if len(write.undos) == 1 and write.route not in write.undos:
+                undo = next(one for one in self._endpoints.values() if one.route == write.undos[0])
+                step.part_of = self._matcher.whole_of(step, undo, self.effects.rows)
             self._matcher.applied(step)
             if not operation.is_update:
                 self._applied.append(Earlier(step, write, None if value is None else str(value)))

@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from sagaproof._model.effect import Amount
 from sagaproof._model.mentions import mentions, words_of
-from sagaproof._wire.normalize import leaves, plain
+from sagaproof._wire.normalize import is_opaque, leaves, plain
 from sagaproof._words import ArgumentRole, role_of_argument
 from sagaproof.saga.redaction import is_secret
 
@@ -53,6 +53,11 @@ class Terms(NamedTuple):
                 terms.names[path] = text
         return terms
 
+    @property
+    def texts(self) -> list[str]:
+        """The values that may name an object, without those of which only the class is recorded."""
+        return [text for text in self._texts() if not is_opaque(text)]
+
     def shared_names(self, step: Terms) -> list[str]:
         """Return the arguments of both calls that name the object: the first, and those like an id."""
         shared = [path for path in self.names if path in step.names]
@@ -66,6 +71,8 @@ class Terms(NamedTuple):
     def contradicts(self, step: Terms) -> bool:
         """Whether the calls name different objects."""
         pairs = [(self.names[path], step.names[path]) for path in self.shared_names(step)]
+        # `attach(node=node.id)` is undone by `detach(node=node)`, of which only the class is recorded.
+        pairs = [pair for pair in pairs if not any(map(is_opaque, pair))]
         if sorted(own for own, _ in pairs) == sorted(other for _, other in pairs):
             return False  # `move(source="a", target="b")` is undone by `move_back(source="b", target="a")`
         # `create(name="db")` is undone by `delete(name="projects/7/db")`.

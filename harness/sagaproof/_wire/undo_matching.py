@@ -19,9 +19,9 @@ from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import COUNTER, Operation
 from sagaproof._wire.endpoints import REF, Endpoint
 from sagaproof._wire.messages import Response
-from sagaproof._wire.normalize import leaves, plain
+from sagaproof._wire.normalize import is_opaque, leaves, plain
 from sagaproof._wire.request_terms import LIKE_AN_ID, Terms, simplest, without_amounts
-from sagaproof._words import is_money_field
+from sagaproof._words import is_money_field, nouns_of
 from sagaproof._world.delivery import Undone
 
 NOTHING_LEFT: Final = "<nothing>"
@@ -68,6 +68,9 @@ class ObservedStep:
     measure: str | None = None
     whole: Amount = 0
     left: Amount = 0
+    handles: tuple[object, ...] = ()
+    part_of: ObservedStep | None = None
+    """The step whose object it has changed, and whose undo takes it back too."""
 
     @classmethod
     def of(cls, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> ObservedStep:
@@ -92,7 +95,13 @@ class ObservedStep:
         returned = (
             set() if self.response is None else {text for _, text in leaves(plain(self.response.decoded()))}
         )
-        return not (returned - words_of(self.fields)).isdisjoint(map(str, values))
+        ids = (text for text in map(str, values) if not is_opaque(text))
+        return not (returned - words_of(self.fields)).isdisjoint(ids)
+
+    def is_removed_by(self, undo: Terms) -> bool:
+        """Whether an undo names only its object. `release(order, "seat")` is for a part of the order."""
+        known = words_of([self.fields, self.ref])
+        return all(mentions(known, text) for text in undo.texts)
 
     def has_returned(self, value: object) -> bool:
         """Whether a method has returned this very object."""
@@ -267,6 +276,8 @@ class UndoMatcher:
             # No reference was found in `{"Instances": [{"InstanceId": "i-1"}]}`, but the undo lists that id.
             listed = [value for ids in _lists_in(sent) for value in ids]
             steps = [step for step in steps if listed and step.has_returned_any(listed)] or steps
+        meant = {_whole_or_part(step, terms) for step in steps}
+        steps = [step for step in self._steps if step in meant]
         if COUNTER in undo.operation.traits:
             steps = _reversed_by(sent, terms, steps)
         if not steps:
@@ -331,6 +342,37 @@ class UndoMatcher:
             if match.step in named:
                 return [step for step in named if step is not match.step and step.keys[-1] in rows]
         return []
+
+    def parts_of(self, match: StepMatch, fields: Mapping[str, Any], rows: _Rows) -> list[ObservedStep]:
+        """Return the open steps that go away with the object which an undo removes."""
+        whole = match.step
+        if match.measure is not None or not whole.is_removed_by(Terms.of(fields)):
+            return []
+        return [step for step in self._steps if step.part_of is whole and step.keys and step.keys[-1] in rows]
+
+    def with_parts(self, steps: Collection[ObservedStep]) -> list[ObservedStep]:
+        """Return some steps, and those that have changed their objects."""
+        return [*steps, *(step for step in self._steps if step.part_of in steps)]
+
+    def whole_of(self, step: ObservedStep, undo: Endpoint, rows: _Rows) -> ObservedStep | None:
+        """Return the earlier step of another method whose object a step changes, if both have this undo.
+
+        create_server() -> srv_1; add_disk("srv_1"); delete_server("srv_1"). Over HTTP, the paths tell.
+        """
+        if undo.route.method or self._is_activities or undo.operation.is_update:
+            return None
+        words, ranked = words_of(step.fields), []
+        for other in reversed(self._steps):
+            is_candidate = other.operation != step.operation and other.operation in undo.operation.undoes
+            if not is_candidate or other.part_of or not other.keys or other.keys[-1] not in rows:
+                continue
+            # `delete(id)` is for any kind of object, so a step with an id of its own needs its own call.
+            if step.ref not in {None, other.ref} and not nouns_of(undo.route.name) & nouns_of(other.operation):
+                continue
+            has_its_name = mentions(words, next(iter(other.terms.texts), None))
+            if has_its_name or mentions(words, other.ref) or any(map(other.has_returned, step.handles)):
+                ranked.append((has_its_name, other))
+        return max(ranked, key=lambda pair: pair[0], default=(False, None))[1]
 
     def _may_be_meant(self, step: ObservedStep, undo: Endpoint, terms: Terms, reference: Reference) -> bool:
         """Whether an undo that has no id of a step may be meant for this one."""
@@ -463,6 +505,12 @@ def _lists_in(value: object) -> Iterator[list[object]]:
     elif isinstance(value, dict | list):
         for inner in value.values() if isinstance(value, dict) else value:
             yield from _lists_in(inner)
+
+
+def _whole_or_part(step: ObservedStep, undo: Terms) -> ObservedStep:
+    """Return the step that created an object, if an undo that fits a later change of it removes all of it."""
+    whole = step.part_of
+    return whole if whole and whole.keys and whole.is_removed_by(undo) and not undo.amounts else step
 
 
 def _is_named(step: ObservedStep, reference: Reference, undo: Terms) -> bool:
