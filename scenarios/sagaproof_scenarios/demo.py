@@ -67,7 +67,7 @@ def _lines(report: Report, width: int) -> Iterator[str]:
             yield from problem_card(problem, width=width, verbose=False)
         yield ""
     yield "With timeouts, lost responses and crashes too:  ./dev run order-pairs"
-    yield "On your own project:                            pytest --saga-audit"
+    yield "On a function of your own, in ten lines:        docs/guides/first-test.md"
 
 
 if __name__ == "__main__":

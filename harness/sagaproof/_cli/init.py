@@ -101,6 +101,7 @@ def _init_from_test(folder: Path, nodeid: str, action: str, *, force: bool, dry_
     if root != Path.cwd():
         echo(f"  cd {shlex.quote(typer.format_filename(folder))}")
     echo(f"  Check the lines marked as guesses in {file}")
+    echo("  Add undo= to each write that a rollback should take back, even if none does today")
     echo(f"  Run it: pytest {shlex.quote(file)}")
 
 
@@ -131,6 +132,6 @@ def _next_steps(folder: Path, scaffold: Scaffold, *, has_example: bool) -> Itera
         yield f"cd {shlex.quote(typer.format_filename(folder))}"
     if has_example:
         yield f"Run the example, which fails with problems: pytest {file}"
+        yield "Then test a function of your own: sagaproof init --saga NAME"
     else:
         yield f"Complete the commented skeleton in {file}"
-    yield "If your code has tests, find its problems with them: pytest --saga-audit"

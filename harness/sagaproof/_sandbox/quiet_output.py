@@ -14,9 +14,9 @@ class _Sink(io.TextIOBase):
 
     on_text: Callable[[str], None] | None = None
 
-    def write(self, text: str, /) -> int:
-        if self.on_text is not None and isinstance(text, str):
-            self.on_text(text)
+    def write(self, text: str | bytes, /) -> int:
+        if self.on_text is not None:  # click writes bytes to a stream that takes them
+            self.on_text(text if isinstance(text, str) else bytes(text).decode(errors="replace"))
         return len(text)
 
     def writable(self) -> bool:

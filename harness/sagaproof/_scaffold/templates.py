@@ -61,21 +61,16 @@ def test_placeholder():
 # from sagaproof import explore, observed, write
 # from {module} import {imported}
 #
-# service = observed("https://service.test", canned=True, writes=[  # TODO: use the real URL and routes
-#     write("POST /charges", undo="POST /charges/{{id}}/refund"),
-#     write("POST /messages", effect="irreversible"),
-# ])
-#
-# @explore(saga={saga}, systems=[service])
+# @explore(saga={saga})  # TODO: run it, and paste the systems= that it prints
 # {keyword} test_{name}():
-#     raise NotImplementedError("TODO: mock the HTTP calls, then call {saga}(...)")
+#     raise NotImplementedError("TODO: mock the services as in any test, then call {saga}(...)")
 '''
 
 
 def skeleton_file(saga: Function) -> str:
     """Return a file with a skipped test and the commented skeleton for one saga."""
     imported, dot, method = saga.qualname.partition(".")
-    alias = unique_name(imported, {"explore", "observed", "pytest", "service", "write"})
+    alias = unique_name(imported, {"explore", "observed", "pytest", "write"})
     return _SKELETON.format(
         module=saga.module,
         imported=imported if alias == imported else f"{imported} as {alias}",

@@ -19,7 +19,7 @@ from sagaproof._sandbox.active_run import SECONDS_MAX
 from sagaproof._search.campaign import Occurrence
 from sagaproof._search.collector import Collector
 from sagaproof._search.evaluate import Evaluator
-from sagaproof._search.missed_calls import missed_subject, misses
+from sagaproof._search.missed_calls import missed_subject
 from sagaproof._search.parallel.executor import Worker
 from sagaproof._search.results import ResultStore
 from sagaproof._search.uncalled_services import uncalled_services
@@ -150,8 +150,9 @@ class Conclusion:
         ]
         unobserved = runner.unobserved_calls()
         has_no_rollback = not (facts.undos or self._campaign.findings or settings.exclude or settings.when)
-        found = misses(services, facts.called, unobserved)
-        self._collector.add(*missed_subject(found, unobserved, has_no_rollback=has_no_rollback))
+        self._collector.add(
+            *missed_subject(services, facts.called, unobserved, has_no_rollback=has_no_rollback)
+        )
 
     def _report_state(self) -> None:
         """Record what the state of `state=` has not shown."""

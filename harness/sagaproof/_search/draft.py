@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from sagaproof._intercept.unobserved import Pointer, UnobservedCall
 from sagaproof._model.operation import EffectClass
-from sagaproof._search.missed_calls import Miss, may_fail_saga, misses
+from sagaproof._search.missed_calls import Miss, likeness_as_undo, may_fail_saga, misses, steps_without_undo
 from sagaproof._wire.declaration_source import Source
 from sagaproof._wire.declarations import (
     ObjectName,
@@ -21,7 +21,7 @@ from sagaproof._wire.declarations import (
 )
 from sagaproof._wire.messages import MOCK
 from sagaproof._wire.suggestions import quoted
-from sagaproof._words import is_message, is_undo, nouns_of, opposes
+from sagaproof._words import is_message
 
 _SEEN_UNDO: Final = "guess: this undo follows a failure"
 _MESSAGE: Final = "guess: a message cannot be undone"
@@ -128,25 +128,13 @@ class Draft:
 
     def _step_of(self, call: UnobservedCall) -> tuple[str, Write] | None:
         """Return the write that a call probably undoes, with its service."""
-        route = call.pointer.route
-        name = route.rpartition(".")[2]
-        ranked = []
-        for service, spec in self.services.items():
-            for one in spec.writes:
-                step = str(one.route)
-                if one.undos or one.effect is not EffectClass.COMPENSABLE or is_undo(step.rpartition(".")[2]):
-                    continue
-                if self._comments.get((service, one.route)) == _UNEXPLAINED:
-                    continue
-                is_opposite = opposes(step, route)
-                has_its_id = call.names_step == (service, step) or route.startswith(f"{step}.")
-                shared = len(nouns_of(step) & nouns_of(route))
-                if is_opposite or (is_undo(name) and (has_its_id or shared)):
-                    ranked.append(((is_opposite, shared, has_its_id), service, one))
-                elif not call.is_usual and shared and not is_message(name):  # as `drop_table`
-                    ranked.append(((False, shared, has_its_id), service, one))
-        best = max(ranked, key=lambda candidate: candidate[0], default=None)
-        return None if best is None else best[1:]
+        steps = [
+            (service, one)
+            for service, one in steps_without_undo(self.services.values())
+            if self._comments.get((service, one.route)) != _UNEXPLAINED
+        ]
+        best = max(steps, key=lambda step: likeness_as_undo(call, *step), default=None)
+        return best if best is not None and any(likeness_as_undo(call, *best)) else None
 
     # Source code
 

@@ -8,9 +8,9 @@ from typing import Final, NamedTuple
 
 from sagaproof._intercept.unobserved import UnobservedCall
 from sagaproof._model.notice import Notice, incomplete
-from sagaproof._wire.declarations import ObservedService, Route
+from sagaproof._wire.declarations import ObservedService, Route, Write
 from sagaproof._wire.endpoints import endpoints_of
-from sagaproof._words import Effect, nouns_of, only_looks, words_of
+from sagaproof._words import Effect, is_message, is_undo, nouns_of, only_looks, opposes, words_of
 
 _SAME_BUT_FOR_A_TYPO: Final = 0.92
 """`delete_servr` and `delete_server` have a ratio of 0.96, `create_post` and `create_port` of 0.91."""
@@ -59,6 +59,36 @@ def _segments(route: Route) -> list[str]:
     return ["{}" if "{" in segment else segment for segment in route.path.strip("/").split("/")]
 
 
+class Likeness(NamedTuple):
+    """How much speaks for a call being the undo of a step. The first field alone is evidence enough."""
+
+    is_named_as_its_undo: bool = False
+    is_opposite: bool = False
+    shared_nouns: int = 0
+    has_its_id: bool = False
+
+
+def steps_without_undo(services: Iterable[ObservedService]) -> Iterator[tuple[str, Write]]:
+    """Yield the writes that could have an undo and declare none, with their services."""
+    for spec in services:
+        for one in spec.writes:
+            if one.is_undoable and not one.undos and not is_undo(str(one.route).rpartition(".")[2]):
+                yield spec.name, one
+
+
+def likeness_as_undo(call: UnobservedCall, service: str, write: Write) -> Likeness:
+    """Compare a call with a step that it may undo."""
+    route, step = call.pointer.route, str(write.route)
+    name = route.rpartition(".")[2]
+    has_its_id = call.names_step == (service, step) or route.startswith(f"{step}.")
+    shared, is_opposite = len(nouns_of(step) & nouns_of(route)), opposes(step, route)
+    is_named = is_opposite or (is_undo(name) and (has_its_id or bool(shared)))
+    # `drop_table` after a failure is probably meant for `create_table`, and `send_table` is not.
+    if is_named or (shared and not call.is_usual and not is_message(name)):
+        return Likeness(is_named, is_opposite, shared, has_its_id)
+    return Likeness()
+
+
 def may_fail_saga(call: UnobservedCall) -> bool:
     """Whether a call after a step probably reaches another system, so that its failure needs a rollback."""
     is_read = call.effect is Effect.READ or only_looks(call.pointer.route)
@@ -66,18 +96,30 @@ def may_fail_saga(call: UnobservedCall) -> bool:
 
 
 def missed_subject(
-    found: Iterable[Miss], unobserved: Sequence[UnobservedCall], *, has_no_rollback: bool
+    services: Sequence[ObservedService],
+    called: Collection[str],
+    unobserved: Sequence[UnobservedCall],
+    *,
+    has_no_rollback: bool,
 ) -> Iterator[Notice]:
     """Yield the reasons why a test is incomplete. It `has_no_rollback` if no fault has led to an undo."""
     reasons = [
-        f"no run called {miss.route} of {miss.service}, but the saga calls {miss.call.pointer} at "
-        f"{miss.call.site}, which got no faults"
-        for miss in found
+        f"no run called {miss.route} of {miss.service}, but the saga calls {_described(miss.call)}"
+        for miss in misses(services, called, unobserved)
     ]
+    for call in (call for call in unobserved if call.may_write and not call.is_usual):
+        for service, write in steps_without_undo(services):
+            if f"{service}.{write.name or write.route.name}" not in called:
+                continue
+            if likeness_as_undo(call, service, write).is_named_as_its_undo:
+                reasons.append(
+                    f"{write.route} has no undo=, but after a failure the saga calls {_described(call)}"
+                )
     later = next(filter(may_fail_saga, unobserved), None)
     if not reasons and has_no_rollback and later is not None:
-        reasons.append(
-            f"no run reached an undo. The saga goes on with {later.pointer} at {later.site}, which got no "
-            "faults"
-        )
+        reasons.append(f"no run reached an undo. The saga goes on with {_described(later)}")
     return map(incomplete, reasons)
+
+
+def _described(call: UnobservedCall) -> str:
+    return f"{call.pointer} at {call.site}, which got no faults"

@@ -367,7 +367,9 @@ class UndoMatcher:
             if not is_candidate or other.part_of or not other.keys or other.keys[-1] not in rows:
                 continue
             # `delete(id)` is for any kind of object, so a step with an id of its own needs its own call.
-            if step.ref not in {None, other.ref} and not nouns_of(undo.route.name) & nouns_of(other.operation):
+            if step.ref not in {None, other.ref} and not nouns_of(undo.route.name) & nouns_of(
+                other.operation
+            ):
                 continue
             has_its_name = mentions(words, next(iter(other.terms.texts), None))
             if has_its_name or mentions(words, other.ref) or any(map(other.has_returned, step.handles)):
