@@ -61,7 +61,7 @@ class FakeServer:
 
 
 class FakeCloud:
-    def create_server(self, name):
+    def create_server(self, _name):
         return FakeServer()
 
     def delete_server(self, server_id):
@@ -83,7 +83,7 @@ def in_variable(saga):
 def with_unlinked_result(saga):
     def test():
         cloud = mock.Mock()
-        cloud.create_server.side_effect = lambda name: mock.Mock(name="server", id="srv_1")
+        cloud.create_server.side_effect = lambda _: mock.Mock(name="server", id="srv_1")
         saga(cloud)
 
     return test, "cloud"
@@ -166,7 +166,7 @@ def test_a_function_that_is_patched_in_for_a_class_covers_what_it_returns():
         forgetful(Cloud())
 
     def test():
-        with mock.patch(f"{HERE}.Cloud", lambda: mock.Mock(name="unlinked")):
+        with mock.patch(f"{HERE}.Cloud", lambda: mock.Mock(name="unlinked")):  # noqa: PT008
             saga()
 
     assert problems(test, saga, observed(f"{HERE}.Cloud", writes=WRITES)) == {
@@ -226,13 +226,39 @@ def test_patched_functions_of_one_module_are_one_service(target):
         with (
             mock.patch(f"{HERE}.charge", return_value="ch_1"),
             mock.patch(f"{HERE}.refund", autospec=True),
-            mock.patch(f"{HERE}.ship", lambda: None),
+            mock.patch(f"{HERE}.ship", lambda: None),  # noqa: PT008
         ):
             sell()
 
     shop = observed(target, writes=[write("charge", undo="refund"), write("ship")])
 
     assert problems(test, sell, shop) == {("silent-compensation-failure", f"{HERE}.charge")}
+
+
+class Manager:
+    def remember(self, server):
+        self.server = server
+
+    def launch(self):
+        self.remember(self._create())
+        self._boot(self.server)
+
+    def _create(self): ...
+    def _boot(self, server): ...
+    def _destroy(self, server): ...
+
+
+def test_an_object_of_the_application_may_have_patched_methods():
+    def test():
+        manager = Manager()
+        with mock.patch.object(manager, "_create") as _created, mock.patch.object(manager, "_boot"):
+            manager.launch()
+
+    service = observed("manager", writes=[write("_create", undo="_destroy"), write("_boot")])
+    draft = explored(test, saga=Manager.launch, systems=[], level="basic")
+
+    assert problems(test, Manager.launch, service) == {("missing-compensation", "manager._create")}
+    assert 'observed("manager", writes=[\n            write("_create")' in draft.notes[-1]
 
 
 @pytest.mark.parametrize("read", ["get_server", "wait_for_server"])
@@ -266,7 +292,7 @@ def logged(undo, *args):
 RESULTS = {
     "one object": None,
     "ids": lambda name: mock.Mock(id=f"srv_1{name}"),
-    "no ids": lambda name: mock.Mock(),
+    "no ids": lambda _: mock.Mock(),
 }
 ARGUMENTS = {
     "object": lambda server, _: server,

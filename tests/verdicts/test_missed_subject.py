@@ -128,7 +128,7 @@ class FakeDesk:
         self.held.append(room)
         return f"hold_{len(self.held)}"
 
-    def release_room(self, hold):
+    def release_room(self, _hold):
         self.held.pop()
 
 

@@ -26,7 +26,7 @@ on_logging = structlog.wrap_logger(
 LOGGERS = {"logging": log, "loguru": loguru, "structlog": structlog.get_logger(), "both": on_logging}
 
 
-def run(report, *others, level="basic", always=lambda hold: None, plan=UNDO_FAILS):
+def run(report, *others, level="basic", always=lambda _: None, plan=UNDO_FAILS):
     def saga(desk):
         hold = desk.hold("north")
         try:
@@ -34,7 +34,7 @@ def run(report, *others, level="basic", always=lambda hold: None, plan=UNDO_FAIL
         except Exception:
             try:
                 desk.release(hold)
-            except Exception as error:
+            except Exception as error:  # noqa: BLE001
                 report(hold, error)
             always(hold)
             raise

@@ -25,7 +25,13 @@ from sagaproof._intercept.mounts.registry import OVERRIDE_GAP, Mounts
 from sagaproof._intercept.object_names import TestScope
 from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._intercept.turns import Turns
-from sagaproof._intercept.unobserved import Pointer, UnobservedCall, UnobservedCalls, pointer_to
+from sagaproof._intercept.unobserved import (
+    Pointer,
+    UnobservedCall,
+    UnobservedCalls,
+    pointer_to,
+    pointer_to_request,
+)
 from sagaproof._model.fault import REDIRECTS, Observed
 from sagaproof._rest.dialect import RestDialect
 from sagaproof._sandbox.call_sites import caller_site
@@ -97,7 +103,7 @@ class Dispatcher:
         self.observed = [system for system in systems.values() if isinstance(system, ObservedSystem)]
         self.normalizer = Normalizer()
         self.scope = TestScope()
-        self.unobserved = UnobservedCalls()
+        self.unobserved = UnobservedCalls(self.observed, gate)
         hosts = dict(hosts or {})
         for system in self.observed:
             system.normalizer = self.normalizer
@@ -190,46 +196,20 @@ class Dispatcher:
             MOCK_GAP,
         )
 
-    def note_unobserved(self, pointer: Pointer, effect: Effect, call: FunctionCall) -> None:
-        """Keep a call of an observed object that gets no faults."""
-        self._keep_unobserved((pointer, effect), lambda: pointer, effect, call.named_arguments)
-
     def _passed_by_mock(self, target: Target, origin: Origin, called: object, call: FunctionCall) -> None:
-        def pointer() -> Pointer:
-            found = self._find_observed(target)
-            if found is not None or not target.is_mock:
-                return self._pointer_to_request(target, found)
-            return pointer_to(called, origin, self.scope)
-
+        found = self._find_observed(target)
+        if found is None and target.is_mock:
+            find_pointer = partial(pointer_to, called, origin, self.scope)
+        else:
+            find_pointer = partial(pointer_to_request, target, found)
         effect = Effect(target.scheme) if target.is_mock else Effect.READ if target.is_read else Effect.WRITE
-        self._keep_unobserved(target, pointer, effect, call.named_arguments)
-        if self._is_strict and effect in {Effect.WRITE, Effect.UNKNOWN} and not self._find_observed(target):
-            self._note_unobserved_mock(target, self.unobserved.pointer_of(target))
-
-    def _pointer_to_request(self, target: Target, found: Found | None) -> Pointer:
-        if found is not None:
-            return Pointer("", route_for(target.method, found.path), found.system.name)
-        address, prefix = address_for(target, is_loopback=is_loopback(target.host))
-        return Pointer(address, route_for(target.method, target.path.removeprefix(prefix)))
-
-    def _keep_unobserved(
-        self, key: object, pointer: Callable[[], Pointer], effect: Effect, fields: Callable[[], object]
-    ) -> None:
-        is_usual = not self._gate().plan
-        follows_step = is_usual and any(system.has_step_to_undo for system in self.observed)
-
-        def describe() -> UnobservedCall:
-            may_undo = effect in {Effect.WRITE, Effect.UNKNOWN}
-            steps = (
-                (system.name, str(write.route))
-                for _, text in leaves(plain(fields()) if may_undo else None)
-                for system in self.observed
-                if (write := system.created_by(text)) is not None
+        pointer = self.unobserved.add(target, find_pointer, effect, call.named_arguments)
+        if self._is_strict and found is None and effect in {Effect.WRITE, Effect.UNKNOWN}:
+            self.note(
+                f"the saga calls a mock of {target} at {caller_site().partition(' < ')[0]}, which gets no "
+                f"faults. If it writes to another system, {advice_for_service(pointer.target, pointer.route)}",
+                MOCK_GAP,
             )
-            site = caller_site().partition(" < ")[0]
-            return UnobservedCall(pointer(), effect, site, is_usual, follows_step, next(steps, None))
-
-        self.unobserved.add(key, (is_usual, follows_step), describe)
 
     def failing(self, target: Target, client: Client) -> Client:
         """Return the client with the errors that its service declares."""
@@ -292,14 +272,6 @@ class Dispatcher:
         if target.scheme == Effect.UNKNOWN:
             self.note_unknown_call(found.system, target.path)
         return target.scheme not in {Effect.UNKNOWN, Effect.LOCAL}
-
-    def _note_unobserved_mock(self, target: Target, pointer: Pointer) -> None:
-        advice = advice_for_service(pointer.target, pointer.route)
-        self.note(
-            f"the saga calls a mock of {target} at {caller_site().partition(' < ')[0]}, which gets no "
-            f"faults. If it writes to another system, {advice}",
-            MOCK_GAP,
-        )
 
     def clock_hook(self) -> Callable[[], None] | None:
         """Return `adopt_thread`, unless the saga is a request, whose entry point sees to its threads."""
@@ -438,8 +410,8 @@ class Dispatcher:
         """Note the write and let it through, so that one error lists all that are missing."""
         gate = self._gate()
         gate.count_unrouted()
-        pointer = self._pointer_to_request(request.target, found)
-        self._keep_unobserved(request.target, lambda: pointer, Effect.WRITE, partial(_values_in, request))
+        pointer = pointer_to_request(request.target, found)
+        self.unobserved.add(request.target, lambda: pointer, Effect.WRITE, partial(_values_in, request))
         if found is None:
             advice = advice_for_service(pointer.target, pointer.route)
             if request.target.host in self._own_hosts:

@@ -22,7 +22,7 @@ from sagaproof._intercept.mocks.origins import CALL, Origin, ancestry, known_ori
 from sagaproof._intercept.mocks.patches import on_change, real_behind
 from sagaproof._intercept.object_names import TestScope, is_users_object
 from sagaproof._intercept.secret_arguments import with_secret_arguments
-from sagaproof._intercept.unobserved import Pointer
+from sagaproof._intercept.unobserved import Pointer, UnobservedCalls
 from sagaproof._model.field_paths import read_path
 from sagaproof._sandbox.call_sites import caller_site, frames_of, is_foreign, is_of_user
 from sagaproof._sandbox.patching import Around, hooked
@@ -40,6 +40,7 @@ _STATE_DEPTH: Final = 6
 
 class _Dispatcher(Protocol):
     scope: TestScope
+    unobserved: UnobservedCalls
 
     def call(self, system: ObservedSystem, request: Request) -> Reply: ...
 
@@ -48,8 +49,6 @@ class _Dispatcher(Protocol):
     def undeclared(self, what: str, advice: str) -> None: ...
 
     def note_unknown_call(self, system: ObservedSystem, name: str) -> None: ...
-
-    def note_unobserved(self, pointer: Pointer, effect: Effect, call: FunctionCall) -> None: ...
 
     def client_for(self, system: ObservedSystem, client: Client) -> Client: ...
 
@@ -123,13 +122,19 @@ class _Service:
         for name in self._routes:
             if not self._hook(owner, name, name, self.call) and not self._may_be_on_result(name):
                 self._require_undo(name)
-        # The module that a test patches is the application, whose own functions may change its globals.
-        if not (self._system.spec.is_named_object and inspect.ismodule(owner)):
+        if not self._is_application(owner):
             for name in _own_methods(owner):
                 if name not in self._routes:
                     self._hook(owner, name, name, self.watch)
         if is_mock(owner):  # the test may have called a patched class before the saga
             self._adopt(vars(owner).get("_mock_return_value"), (CALL,))
+
+    def _is_application(self, owner: object) -> bool:
+        """Whether the test has only patched some functions of an object, whose others may well change it."""
+        if not self._system.spec.is_named_object:
+            return False
+        members = (getattr(holder, attribute) for _, holder, attribute in self._places)
+        return inspect.ismodule(owner) or any(is_mock(one) or real_behind(one) for one in members)
 
     def _may_be_on_result(self, route: str) -> bool:
         """Whether a route such as `create_server.add_disk` goes through a method of the object."""
@@ -253,11 +258,12 @@ class _Service:
         else:
             effect = Effect.UNKNOWN
             self._dispatcher.note_unknown_call(self._system, origin.path)
-        self._dispatcher.note_unobserved(self._pointer(origin.path), effect, call)
+        self._keep_unobserved(origin.path, effect, call)
         return self._pass_on(steps, call)
 
-    def _pointer(self, route: str) -> Pointer:
-        return Pointer("", route, self._system.name)
+    def _keep_unobserved(self, route: str, effect: Effect, call: FunctionCall) -> None:
+        pointer = Pointer("", route, self._system.name)
+        self._dispatcher.unobserved.add(pointer, lambda: pointer, effect, call.named_arguments)
 
     def _pass_on(self, steps: tuple[str, ...], call: FunctionCall) -> Any:
         __tracebackhide__ = True
@@ -324,7 +330,7 @@ class _Service:
             return
         has_changed = before != _state(getattr(instance, "__dict__", {}))
         guess = Effect.READ if only_looks(name) else Effect.LOCAL if is_view(name) else Effect.UNKNOWN
-        self._dispatcher.note_unobserved(self._pointer(name), Effect.WRITE if has_changed else guess, call)
+        self._keep_unobserved(name, Effect.WRITE if has_changed else guess, call)
         if has_changed:
             self._dispatcher.undeclared(
                 f"{self._system.name}.{name} at {caller_site()}",

@@ -101,6 +101,10 @@ class TestScope:
         is_for_tests = any(part.startswith(("test", "conftest")) for part in module.split("."))
         return is_for_tests or module == self._globals.get("__name__")
 
+    def attribute_with(self, mock: object) -> str:
+        """Return a name such as `manager._create` for a Mock that is an attribute of a variable."""
+        return next((name for name, value in self.objects() if value is mock and "." in name), "")
+
     def names_of(self, mock: object) -> list[tuple[str, tuple[str, ...]]]:
         """Return the test's names for a Mock and its parents, nearest first, with the steps to the Mock."""
         names: dict[int, str] = {}

@@ -3,16 +3,25 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Hashable, Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
+from sagaproof._inject.gate import Gate
 from sagaproof._intercept.mocks.effects import is_on_result
 from sagaproof._intercept.mocks.origins import CALL, Origin, ancestry
 from sagaproof._intercept.mocks.patches import Replacement, patched_at
 from sagaproof._intercept.object_names import TestScope
-from sagaproof._wire.messages import MOCK, Effect
-from sagaproof._wire.normalize import is_mock
+from sagaproof._intercept.socket_addresses import is_loopback
+from sagaproof._sandbox.call_sites import caller_site
+from sagaproof._wire.declarations import Route
+from sagaproof._wire.hosts import Found
+from sagaproof._wire.messages import MOCK, Effect, Target
+from sagaproof._wire.normalize import is_mock, leaves, plain
+from sagaproof._wire.observed import ObservedSystem
+from sagaproof._wire.suggestions import address_for, route_for
 from sagaproof._words import only_looks
+from sagaproof.errors import UsageError
 
 
 class Pointer(NamedTuple):
@@ -61,6 +70,14 @@ def pointer_to(called: object, origin: Origin, scope: TestScope) -> Pointer:
     return found or Pointer(f"{MOCK}{origin.service}", origin.path)
 
 
+def pointer_to_request(target: Target, found: Found | None) -> Pointer:
+    """Return how a test would declare a request, which may be to a service that it has declared."""
+    if found is not None:
+        return Pointer("", route_for(target.method, found.path), found.system.name)
+    address, prefix = address_for(target, is_loopback=is_loopback(target.host))
+    return Pointer(address, route_for(target.method, target.path.removeprefix(prefix)))
+
+
 def _by_patch_of_function(called: object) -> Pointer | None:
     """The functions that are patched in one module are one service, so that one can undo another."""
     if isinstance(called, Replacement) and called.value is called.function:
@@ -77,6 +94,9 @@ def _by_variable(called: object, scope: TestScope) -> Pointer | None:
     names = scope.names_of(called) if is_mock(called) else []
     if not names:
         return None
+    holder, _, method = scope.attribute_with(called).rpartition(".")
+    if holder and len(names) == 1:  # `patch.object(manager, "_create")`
+        return Pointer(holder, method)
     # With the variables `cloud` and `server`, the result of `cloud.create_server()` belongs to `cloud`.
     on_result = [one for one in names if is_on_result(one[1])]
     name, steps = (on_result or [one for one in names if one[1]] or names)[0]
@@ -103,26 +123,38 @@ def _dotted_name(holder: object) -> str:
 
 
 class UnobservedCalls:
-    """The calls of a campaign that got no faults, in the order in which they were first made."""
+    """The calls of a campaign that none of its `services` has taken, in the order of their first use."""
 
-    def __init__(self) -> None:
+    def __init__(self, services: Sequence[ObservedSystem], gate: Callable[[], Gate]) -> None:
         self.calls: dict[Pointer, UnobservedCall] = {}
         self.fakes: list[str] | None = None
         """The test's names for objects of its own classes. Their calls are seen only if it declares them."""
-        self._pointers: dict[object, Pointer] = {}
-        self._seen: set[object] = set()
+        self._services = services
+        self._gate = gate
+        self._pointers: dict[Hashable, Pointer] = {}
 
-    def add(self, key: object, occasion: object, describe: Callable[[], UnobservedCall]) -> None:
-        """Keep a call, unless it was seen on a like occasion. Describing it takes a search of the test."""
-        if (key, occasion) not in self._seen:
-            self._seen.add((key, occasion))
-            call = describe()
-            self._pointers[key] = call.pointer
-            self.merge([call])
+    def add(
+        self, key: Hashable, find_pointer: Callable[[], Pointer], effect: Effect, fields: Callable[[], object]
+    ) -> Pointer:
+        """Keep a call, and return its pointer. That takes a search of the test, so `key` identifies it."""
+        is_usual = not self._gate().plan
+        follows_step = is_usual and any(service.has_step_to_undo for service in self._services)
+        occasion = (key, effect, is_usual, follows_step)
+        if occasion not in self._pointers:
+            pointer = self._pointers[occasion] = find_pointer()
+            step = self._step_named_in(fields()) if effect in {Effect.WRITE, Effect.UNKNOWN} else None
+            site = caller_site().partition(" < ")[0]
+            with suppress(UsageError):  # no route can declare it, as with `client["key"]()`
+                Route.parse(pointer.route)
+                self.merge([UnobservedCall(pointer, effect, site, is_usual, follows_step, step)])
+        return self._pointers[occasion]
 
-    def pointer_of(self, key: object) -> Pointer:
-        """Return the pointer of the call that was added with this key."""
-        return self._pointers[key]
+    def _step_named_in(self, fields: object) -> tuple[str, str] | None:
+        for _, text in leaves(plain(fields)) if self._services else ():
+            for service in self._services:
+                if (write := service.created_by(text)) is not None:
+                    return service.name, str(write.route)
+        return None
 
     def merge(self, calls: list[UnobservedCall]) -> None:
         """Add calls, which may come from another process."""
