@@ -23,11 +23,8 @@ from sagaproof._intercept.mocks.origins import Origin
 from sagaproof._intercept.model_endpoint import ModelEndpoint, model_at
 from sagaproof._intercept.mounts.registry import OVERRIDE_GAP, Mounts
 from sagaproof._intercept.object_names import TestScope
-from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._intercept.turns import Turns
 from sagaproof._intercept.unobserved import (
-    Pointer,
-    UnobservedCall,
     UnobservedCalls,
     pointer_to,
     pointer_to_request,
@@ -41,10 +38,10 @@ from sagaproof._wire.declarations import path_through
 from sagaproof._wire.dialect import json_response, outcome_of
 from sagaproof._wire.hosts import Found, Hosts
 from sagaproof._wire.messages import MAIL_SEND, SMTP, Effect, Failure, Request, Response, Target
-from sagaproof._wire.normalize import Normalizer, leaves, plain
+from sagaproof._wire.normalize import Normalizer
 from sagaproof._wire.observed import BackendFailed, NotMocked, ObservedSystem
 from sagaproof._wire.redirect import result_page, see_other
-from sagaproof._wire.suggestions import address_for, advice_for_service, advice_for_write, quoted, route_for
+from sagaproof._wire.suggestions import advice_for_service, advice_for_write, quoted
 from sagaproof._wire.vendor import lacks_route
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.system import System, dialect_of
@@ -205,9 +202,10 @@ class Dispatcher:
         effect = Effect(target.scheme) if target.is_mock else Effect.READ if target.is_read else Effect.WRITE
         pointer = self.unobserved.add(target, find_pointer, effect, call.named_arguments)
         if self._is_strict and found is None and effect in {Effect.WRITE, Effect.UNKNOWN}:
+            advice = advice_for_service(pointer.target, pointer.route)
             self.note(
                 f"the saga calls a mock of {target} at {caller_site().partition(' < ')[0]}, which gets no "
-                f"faults. If it writes to another system, {advice_for_service(pointer.target, pointer.route)}",
+                f"faults. If it writes to another system, {advice}",
                 MOCK_GAP,
             )
 
