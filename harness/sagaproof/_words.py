@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
 from functools import cache, lru_cache
+from itertools import takewhile
 from typing import Final
 
 _WORD: Final = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z0-9]+")
@@ -17,6 +18,13 @@ _WORD: Final = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z0-9]+")
 def words_of(name: str) -> list[str]:
     """Split a name in snake case or camel case into words in lower case."""
     return [word.lower() for word in _WORD.findall(name)]
+
+
+def head_words(name: str) -> list[str]:
+    """Return the words of a name up to a preposition: `create` and `server` of `create_server_from_image`."""
+    return list(
+        takewhile(lambda word: word not in {"by", "for", "from", "in", "on", "to", "with"}, words_of(name))
+    )
 
 
 def _has(name: str, terms: str) -> bool:

@@ -154,7 +154,8 @@ class AuditedAction:
             campaign, lacks_checks = None, False
             if inference.needs_checks or _asks_for_more(self._settings()) or not comparison.has_runs:
                 campaign = self._check(test, comparison, inference, deadline)
-                lacks_checks = campaign is None
+                # The checks take the fault-free run for a success, so they need not fit a test of a failure.
+                lacks_checks = campaign is None and (_is_past(deadline) or not recording.failures_of_test())
             if campaign is None and comparison.has_runs and test.error is None:
                 campaign = comparison.campaign(self._scenario)
                 if self.result["reason"]:

@@ -41,7 +41,7 @@ class ActionResult(TypedDict):
     `problems` and `rows` are JSON texts. `whole` is the report as JSON, if that is needed at the end. `trace`
     is that of a replay without problems. `assumed` names the services whose exceptions are not known. `runs`
     counts every call of the test function. `stopped` has what its error paths were kept from doing.
-    `messages` are printed with -v. Without it, the `gaps` and `warnings` of all actions are condensed.
+    `messages` are printed with -v. Without it, `gaps` are condensed, and `warnings` have a line each.
     """
 
     name: str

@@ -93,7 +93,7 @@ def _also_lines(also: dict[str, ProblemPart], *, verbose: bool) -> Iterator[str]
 
 
 def summary_lines(results: Results, *, width: int, verbose: bool) -> Iterator[str]:
-    """Yield the problems, the rows of the failure table, the gaps and assumptions, and the totals."""
+    """Yield the problems, the failure table, the warnings, gaps and assumptions, and the totals."""
     actions = sorted(results["actions"], key=lambda action: action["name"])
     problems = []
     for problem, also in ranked_problems(actions):
@@ -104,11 +104,13 @@ def summary_lines(results: Results, *, width: int, verbose: bool) -> Iterator[st
     if problems and not verbose:
         yield details_hint(problems)
     rows = [row for action in actions for row in _rows_of(action)]
-    rest = [*(_details if verbose else _condensed)(actions, results), *results["errors"]]
+    warnings = _warning_lines(actions)
+    rest = [*_details(actions, results)] if verbose else [*warnings, *_condensed(actions, results)]
+    rest += results["errors"]
     if results["blocked"]:
         hosts = ", ".join(results["blocked"])
         rest.append(f"warning: connections to {hosts} were blocked; the audit reaches only loopback")
-    rest += _totals(results, problems, rows)
+    rest += _totals(results, problems, rows, len(warnings))
     shown = rows if verbose else _main_rows(rows, _SCREEN_LINES - 1 - _height(rest, width), width)
     if shown:
         yield "Failure table" + (
@@ -117,6 +119,14 @@ def summary_lines(results: Results, *, width: int, verbose: bool) -> Iterator[st
     for row in shown:
         yield from row_lines(row)
     yield from rest
+
+
+def _warning_lines(actions: list[ActionResult]) -> list[str]:
+    """Return a line for each warning: those of the rules, and then the others, the most common first."""
+    rows = sorted((row for action in actions for row in _rows_of(action)), key=importance)
+    of_rules = (f"{row.site}: {text}" if row.site else text for row in rows for text in row.warnings)
+    others = Counter(text for action in actions for text in action["warnings"])
+    return [f"warning: {text}" for text in dict.fromkeys([*of_rules, *dict(others.most_common())])]
 
 
 def _rows_of(action: ActionResult) -> list[FailurePart]:
@@ -128,7 +138,10 @@ def _height(lines: Iterable[str], width: int) -> int:
 
 
 def _main_rows(rows: list[FailurePart], room: int, width: int) -> list[FailurePart]:
-    """Return the rows with warnings or leftovers that matter most: as many as fit, and at least one."""
+    """Return the rows with warnings or leftovers that matter most: as many as fit, and at least one.
+
+    Their warnings are left out, since each has a line of its own.
+    """
     by_call: dict[tuple[str, str], FailurePart] = {}
     for row in sorted(rows, key=importance):
         if row.has_leftovers or row.warnings:
@@ -137,7 +150,7 @@ def _main_rows(rows: list[FailurePart], room: int, width: int) -> list[FailurePa
     firsts = {row.action: row for row in reversed(by_call.values())}
     ranked = sorted(by_call.values(), key=lambda row: firsts[row.action] is not row)
     shown: list[FailurePart] = []
-    for row in ranked[:_ROWS_MAX]:
+    for row in (one.model_copy(update={"warnings": ()}) for one in ranked[:_ROWS_MAX]):
         room -= _height(row_lines(row), width)
         if room >= 0 or not shown:
             shown.append(row)
@@ -182,7 +195,7 @@ def _stopped_lines(action: ActionResult) -> Iterator[str]:
 
 
 def _condensed(actions: list[ActionResult], results: Results) -> Iterator[str]:
-    """Yield the gaps, warnings and assumptions in a few lines, because most tests of a project share them."""
+    """Yield the gaps and assumptions in a few lines, because most tests of a project share them."""
     messages = [line for action in actions for line in _stopped_lines(action)]
     for action in actions:
         # If another test has explored its call sites, nothing is lost.
@@ -191,11 +204,9 @@ def _condensed(actions: list[ActionResult], results: Results) -> Iterator[str]:
             messages.append(f"gap: {action['name']}: {shorten(action['reason'], _REASON_MAX)}")
     gaps = Counter(name for action in actions for name in set(action["gaps"]))
     messages += [f"gap: {name}, in {plural(count, 'test')}; see -v" for name, count in sorted(gaps.items())]
-    warnings = Counter(text for action in actions for text in action["warnings"])
-    messages += [f"warning: {text}" for text, _ in warnings.most_common()]
     yield from messages[:_GAPS_MAX]
     if len(messages) > _GAPS_MAX:
-        yield f"gaps and warnings: {len(messages) - _GAPS_MAX} more with -v"
+        yield f"gaps: {len(messages) - _GAPS_MAX} more with -v"
     assumptions: dict[str, Collection[str]] = {
         "write": results["assumed_writes"],
         "read": results["assumed_reads"],
@@ -205,7 +216,9 @@ def _condensed(actions: list[ActionResult], results: Results) -> Iterator[str]:
         yield f"assumed: {', '.join(counts)}; see -v"
 
 
-def _totals(results: Results, problems: list[ProblemPart], rows: list[FailurePart]) -> Iterator[str]:
+def _totals(
+    results: Results, problems: list[ProblemPart], rows: list[FailurePart], warnings: int
+) -> Iterator[str]:
     sites = results["sites"].values()
     if not sites and results["errors"]:
         yield f"No call site was found ({results['watched']} watched)."
@@ -219,8 +232,8 @@ def _totals(results: Results, problems: list[ProblemPart], rows: list[FailurePar
         found += f", of which {guessed} {'rests' if guessed == 1 else 'rest'} on a guess"
     if known := sum(action["known"] for action in results["actions"]):
         found += f"; {known} more in the baseline"
-    if warnings := {(row.site, text) for row in rows for text in row.warnings}:
-        found += f"; {plural(len(warnings), 'warning')}"
+    if warnings:
+        found += f"; {plural(warnings, 'warning')}"
     if leftovers := leftovers_text(rows):
         found += f"; {leftovers}"
     yield found

@@ -134,7 +134,7 @@ class Comparison:
             text = f"{name} follows a failure, but is linked to no write, so order and pivot are unchecked"
             collector.add(Notice("unchecked", "clean-ups of unknown writes", text))
         if not self._trials.succeeds:
-            text = "the action fails without a fault, so the rules that compare with a success do not apply"
+            text = "the action or a write fails without a fault, so no rule compares it with a success"
             collector.add(Notice("unchecked", "actions that fail without a fault", text))
         for trial in (one.trial for one in self._rulings if one.is_problem):
             collector.mark_violated(OPAQUE.name, shortest_plan(trial.history))
@@ -155,8 +155,10 @@ class Comparison:
 
     def _finding(self, ruling: Ruling) -> Finding:
         rule, trial, harm = ruling
-        history = trial.history.bare()
-        history.plan, history.twin = shortest_plan(history), self.recording.fault_free.history
+        history, usual = trial.history.bare(), self.recording.fault_free
+        # Its timeline and its leftovers have the same undos as the row of its run.
+        history.events = RecordedConsequences(self._runs[trial], usual).events_with_undos()
+        history.plan, history.twin = shortest_plan(history), usual.history
         hits = {injection.point: count for injection, count in history.injected.items()}
         history.injected = {injection: hits[injection.point] for injection in history.plan}
         key = FindingKey(rule.slug, tuple(where for where, _ in cells_of(history)), history.claim)

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import builtins
 import dis
+import inspect
 import re
 import sys
+import threading
 import traceback
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from itertools import islice
 from types import CodeType, FrameType, TracebackType
 from typing import Any, Final, NamedTuple, TypeAlias
 
@@ -22,6 +25,7 @@ from sagaproof._model.fault import ERROR_PAGE, Fault
 from sagaproof._sandbox.call_sites import frames_of, is_in_foreign_module, is_of_user
 from sagaproof._sandbox.finalizers import is_finalizing
 from sagaproof._sandbox.patching import Patches
+from sagaproof._sandbox.thread_pools import Job
 from sagaproof._wire.normalize import is_mock
 
 Place: TypeAlias = tuple[str, int]
@@ -80,7 +84,8 @@ class Trace:
 
     `lines` counts the runs of each line, and `exceptions` those that have passed through it. `functions` has
     the function of each line. The statements from `since` on follow the last failure. `parser` is a mock that
-    was given the failed response. The code `may_catch` if an exception has met a `try` or a `with`.
+    was given the failed response. The code `may_catch` if an exception has met a `try` or a `with`. It
+    `has_gap` if a call has failed in code that was not traced.
     """
 
     lines: Counter[Place] = field(default_factory=Counter)
@@ -91,6 +96,7 @@ class Trace:
     bugs: list[Bug] = field(default_factory=list)
     parser: str = ""
     may_catch: bool = False
+    has_gap: bool = False
 
 
 class Reactions:
@@ -109,6 +115,11 @@ class Reactions:
     def begin_failure(self, fault: Fault) -> None:
         """Start over at a new failure. What was said before a retry does not report its failure."""
         self.fault, self.trace.since = fault, len(self.trace.statements)
+        # A thread that is older than the run, such as the consumer of a queue, has no trace function.
+        callers = filter(self._is_application, frames_of(inspect.currentframe()))
+        self.trace.has_gap |= self._is_watching and any(
+            caller.f_trace is not self._tracer for caller in islice(callers, 1)
+        )
 
     def note_mock(self, name: str, arguments: Mapping[str, object], *, is_output: bool) -> None:
         """Note the call of a mock that may stand for a logger, a parser or a message to the user."""
@@ -125,18 +136,21 @@ class Reactions:
 
     @contextmanager
     def watching(self) -> Iterator[None]:
-        """Trace the calling thread."""
+        """Trace the calling thread, the threads that start meanwhile, and the jobs of thread pools."""
         self.trace, self.fault = Trace(), None
-        previous, patches = sys.gettrace(), Patches()
+        previous, of_threads, patches = sys.gettrace(), threading.gettrace(), Patches()
+        patches.wrap(Job, "call", self._call_job)
         if not is_mock(print):
             patches.wrap(builtins, "print", self._print)
         self._is_watching = True
+        threading.settrace(self._trace_call)
         sys.settrace(self._trace_call)
         try:
             yield
         finally:
             self.stop()
             sys.settrace(previous)
+            threading.settrace(of_threads)
             patches.restore()
 
     def stop(self) -> None:
@@ -147,6 +161,14 @@ class Reactions:
         """Trace the calling thread too, in which a web framework runs the handler."""
         if self._is_watching:
             sys.settrace(self._trace_call)
+
+    def _call_job(self, original: Callable[..., object], /, *args: Any, **kwargs: Any) -> object:
+        previous = sys.gettrace()
+        self.adopt_thread()
+        try:
+            return original(*args, **kwargs)
+        finally:
+            sys.settrace(previous)
 
     def _print(self, original: Callable[..., None], /, *values: object, **options: Any) -> None:
         if self._is_watching and not is_finalizing() and (caller := calling_frame()) is not None:

@@ -11,12 +11,13 @@ from typing import Final
 from sagaproof._inference.outcomes import describe_result
 from sagaproof._inference.recording import RecordedRequest, Run
 from sagaproof._inference.request_kinds import key_of
-from sagaproof._inference.undos import new_ids, reverses
+from sagaproof._inference.undos import new_ids, reversals
 from sagaproof._inference.write_watcher import is_guessed_write
 from sagaproof._model import history as model
 from sagaproof._model.cached import cached
 from sagaproof._model.claim import Ending
-from sagaproof._model.effect import Effect
+from sagaproof._model.effect import Binding, Effect
+from sagaproof._model.event import Applied, Called, Event
 from sagaproof._model.fault_table import REDELIVERED
 from sagaproof._model.history import History
 from sagaproof._model.plan import ALL, Injection, Plan
@@ -85,28 +86,35 @@ class RecordedConsequences(Consequences):
         return bool(ids)
 
     @cached
-    def _undo_of(self) -> dict[int, int]:
-        """For each effect that a later one reverses, the id of that one."""
-        undo_of: dict[int, int] = {}
-        earlier: dict[int, RecordedRequest] = {}
-        for effect in filter(self.is_write, self.first.effects):
-            if (call := self.call_of(effect)) is None:
-                continue
-            undone = reverses(call, earlier, is_error_path=not self.is_usual(effect))
-            for number in undone:
-                undo_of[number] = effect.id
-                del earlier[number]
-            if not undone:
-                earlier[effect.id] = call
-        return undo_of
+    def _reversals(self) -> dict[int, list[int]]:
+        """The effects that each undo reverses, by id."""
+        effects = self.first.effects
+        writes = {one.id: call for one in filter(self.is_write, effects) if (call := self.call_of(one))}
+        return reversals(writes, lambda number: not self.is_usual(effects[number]))
 
     def is_undo(self, effect: Effect) -> bool:
         """Whether a write reverses an earlier one."""
-        return effect.id in self._undo_of.values()
+        return effect.id in self._reversals
 
     def is_undone(self, effect: Effect) -> bool:
         """Whether a later write reverses this one."""
-        return effect.id in self._undo_of
+        return any(effect.id in undone for undone in self._reversals.values())
+
+    def events_with_undos(self) -> list[Event]:
+        """Return the events of the first attempt, with each undo bound to the write that it reverses."""
+        effects = self.first.effects
+        steps = {effects[undo].call: effects[undone[0]] for undo, undone in self._reversals.items()}
+        events = []
+        for event in self.first.events:
+            bound = event
+            if isinstance(event, Called) and (step := steps.get(event.call)) is not None:
+                bound = event._replace(undoes=Binding(step.call, step.id))
+            elif isinstance(event, Applied) and (undone := self._reversals.get(event.effect.id)):
+                bound = event._replace(
+                    effect=event.effect._replace(undoes=undone[0]), takes_back=tuple(undone)
+                )
+            events.append(bound)
+        return events
 
     def name_of(self, call: model.Call) -> str:
         """Name a read by its route, since all reads of a service are one operation."""
@@ -149,32 +157,47 @@ class RecordedConsequences(Consequences):
         """Describe the second attempt, as far as the test's mocks allow."""
         assert self._run.again is not None
         calls = self._run.again.calls
-        canned = [call for call in calls if not call.request.target.is_mail and not self.keeps_state(call)]
         # If no row tells it that there is nothing to do, a mock may have, such as a used-up generator.
         is_unexplained = (
             not calls and not self.first.commits and not all(map(self.keeps_state, self._run.calls))
         )
-        second = super().second_attempt()._replace(is_canned=bool(canned) or is_unexplained)
+        second = super().second_attempt()._replace(is_canned=bool(self._canned) or is_unexplained)
         goes_wrong = second.skips or self.last_ending.how != "returned"
-        if goes_wrong and not self._has_usual_responses(canned):
+        if goes_wrong and self._misleading is not None:
             return SecondAttempt("unknown, because the test's mocks do not repeat their responses")
         return second
 
     def can_judge_second_attempt(self) -> bool:
         """Whether the second attempt has ended, and no mock has led it another way than the first."""
-        assert self._run.again is not None
-        calls = self._run.again.calls
-        canned = [call for call in calls if not call.request.target.is_mail and not self.keeps_state(call)]
-        return self.last_ending.how != "hung" and self._has_usual_responses(canned)
+        return self.last_ending.how != "hung" and self._misleading is None
 
-    def _has_usual_responses(self, calls: list[RecordedRequest]) -> bool:
-        """Whether mocks respond as in the first attempt, and have neither run out nor gone on in a list."""
+    def sent_before_misled(self) -> list[RecordedRequest]:
+        """Return the requests that the second attempt has sent before any mock has led it another way."""
+        calls = self._run.again.calls if self._run.again else []
+        return calls[: next((at + 1 for at, call in enumerate(calls) if call is self._misleading), None)]
+
+    @cached
+    def _canned(self) -> list[RecordedRequest]:
+        """The requests of the second attempt whose backends may not know of the first."""
+        calls = self._run.again.calls if self._run.again else []
+        return [call for call in calls if not call.request.target.is_mail and not self.keeps_state(call)]
+
+    @cached
+    def _misleading(self) -> RecordedRequest | None:
+        """The first of them whose mock responds unlike before: it has run out, or has gone on in a list."""
         firsts = {call.endpoint: call for call in reversed(self._run.calls) if call.response is not None}
-        for call in calls:
+        for call in self._canned:
             first = firsts.pop(call.endpoint, call)
-            if not call.is_mocked or _response_of(call) != _response_of(first):
-                return False
-        return True
+            if not call.is_mocked or _response_of(call) != _response_of(first) or self._is_misplaced(call):
+                return call
+        return None
+
+    def _is_misplaced(self, call: RecordedRequest) -> bool:
+        """Whether a call gets a response that is meant for another, as from a list after a skipped step."""
+        usual = self._fault_free.calls
+        meant_for = {one.endpoint for one in usual if one.response and _content_of(one) == _content_of(call)}
+        is_usual = any(one.endpoint == call.endpoint for one in usual)
+        return is_usual and bool(meant_for) and call.endpoint not in meant_for
 
     def keeps_state(self, call: RecordedRequest) -> bool:
         """Whether the backend of a call remembers earlier ones."""
@@ -204,7 +227,11 @@ def _replays(calls: list[RecordedRequest]) -> Iterator[int]:
 
 
 def _response_of(call: RecordedRequest) -> str:
+    return "" if call.response is None else f"{call.address} {_content_of(call)}"
+
+
+def _content_of(call: RecordedRequest) -> str:
     response = call.response
     if response is None:
         return ""
-    return f"{call.address} {response.status} {hash(response.body or repr(plain(response.value)))}"
+    return f"{response.status} {hash(response.body or repr(plain(response.value)))}"

@@ -25,6 +25,8 @@ from sagaproof._inference.recording import (
 )
 from sagaproof._inference.request_kinds import kind_of
 from sagaproof._inference.write_watcher import SeenWrite, is_plain_read
+from sagaproof._intercept.function_calls import origin_behind
+from sagaproof._intercept.mocks.effects import is_local_method
 from sagaproof._model.event import Called, Responded
 from sagaproof._model.fault import can_forward
 from sagaproof._model.fault_table import FAULTS
@@ -299,7 +301,7 @@ def _faults_for(
     services.update(call.address for call in calls if not is_plain_read(call.request.target))
     by_site: dict[object, list[int]] = {}
     for index, call in enumerate(calls):
-        if call.address in services:
+        if call.address in services and not _is_local(call):
             by_site.setdefault((call.endpoint, call.callers), []).append(index)
     ranks = [
         (not calls[index].is_write, index != same[0], index)
@@ -312,6 +314,12 @@ def _faults_for(
     yield from (Injection(call.point, OUTAGE, ATTEMPTS) for call in chosen)
     yield from (Injection(call.point, LOST if call.is_write else "timeout", ATTEMPTS) for call in chosen)
     yield from (Injection(call.point, APPLIED_ERROR, ATTEMPTS) for call in chosen if call.is_write)
+
+
+def _is_local(call: RecordedRequest) -> bool:
+    """Whether a call counts as a read only because other methods of its class make requests."""
+    origin = origin_behind(call.request)
+    return origin is not None and not call.is_write and is_local_method(origin)
 
 
 def _ends(items: Sequence[T]) -> list[T]:

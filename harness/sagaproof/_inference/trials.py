@@ -69,12 +69,17 @@ class TrialBuilder:
         for run in self._recording.faulted:
             if not run.fault and not run.history.is_aborted:
                 self.runs |= dict.fromkeys(self._clean_ups(run, faulted), run)
+        stopped = [
+            run.history.plan[0] for run in self._recording.faulted if run.fault and run.history.is_aborted
+        ]
         return Trials(
             self._steps(usual, RecordedConsequences(usual, usual)),
             faulted,
-            succeeds=not has_failed(usual.returned, None),
+            succeeds=not has_failed(usual.returned, None)
+            and not any(call.is_write for call in _own_failures(usual)),
             says_success=any(map(is_status, usual.returned)),
             clean_ups=list(self.runs)[len(faulted) :],
+            untried={(one.point, one.fault) for one in (*self._recording.skipped, *stopped)},
         )
 
     def unlinked_removals(self, trial: Trial) -> list[TrialStep]:
@@ -124,6 +129,8 @@ class TrialBuilder:
         doubts = (response.doubt for response in run.history.of(Responded))
         claim, stored = self._claim, run.states - run.earlier_states
         result = describe_result(run.returned[0], self._usual.returned) if run.returned else "raises"
+        rerun = self._rerun(run, consequences)
+        sent_again = {call.point.operation for call in consequences.sent_before_misled()}
         return Trial(
             history=run.history,
             fault=fault,
@@ -134,7 +141,8 @@ class TrialBuilder:
             stored_success=claim.expression if claim is not None and claim.expression in stored else "",
             reaction=self._reaction(run, failed, fault, self._usual),
             retries=[*self._retries(run, failed), *self._restarts(run, steps, failed)],
-            rerun=self._rerun(run, consequences),
+            rerun=rerun,
+            maybe_resumed=frozenset(() if rerun else {step.name for step in steps} - sent_again),
             doubt=run.form.doubt if run.form else next(filter(None, doubts), ""),
             form=run.form.kind.__name__ if run.form else "",
             is_invented=self._is_invented(run),
@@ -173,7 +181,8 @@ class TrialBuilder:
         request = attempts[-1]
         # A call that has failed has no response to show what it does.
         alike = (one for one in self._usual.calls if one.endpoint == request.endpoint)
-        kind = kind_of(request if request.response else next(alike, request))
+        answered = request if request.response else next(alike, request)
+        kind = kind_of(answered)
         declared = self._declared(request)
         if self._is_declared_read(request):
             kind, state = Kind.READ, None
@@ -191,6 +200,7 @@ class TrialBuilder:
             has_other_sender=attempts[0].callers != request.callers,
             nouns=frozenset(nouns_of(request.route)),
             ids=frozenset(targets_of(request) if kind is Kind.REMOVAL else created_ids(request)),
+            targets=frozenset(targets_of(request) if _changes_object(answered) else ()),
             sent=text_of({**request.fields, "": request.path}),
             is_message=request.is_notification or is_message(request.path),
             is_named_irreversible=request.is_named_irreversible,
@@ -264,6 +274,7 @@ class TrialBuilder:
         is_caught = bool(trace.exceptions - usual.exceptions) or any(
             one.place in raising for one in failed.frames[-1:]
         )
+        also_failing = {call.point for call in _own_failures(run)}
         return Reaction(
             is_noticed=is_caught or bool(new_lines),
             is_caught=is_caught,
@@ -276,6 +287,8 @@ class TrialBuilder:
             returns_body=shows_failure(returned, fault),
             known="\n".join([*(one.text for one in trace.statements), *raised, *run.stored]),
             crash=self._crash(run, new_lines),
+            is_traced=not trace.has_gap,
+            has_control=all(call.point in also_failing for call in _own_failures(control)),
         )
 
     def _crash(self, run: Run, new_lines: Counter[Place]) -> Crash | None:
@@ -401,6 +414,21 @@ def _attempts_of(run: Run) -> dict[int, list[RecordedRequest]]:
         if call.event is not None:
             attempts.setdefault(call.event.call, []).append(call)
     return attempts
+
+
+def _own_failures(run: Run) -> list[RecordedRequest]:
+    """Return the last attempt of each call that the test's own mocks make fail for good."""
+    return [attempts[-1] for attempts in _attempts_of(run).values() if attempts[-1].failure]
+
+
+def _changes_object(call: RecordedRequest) -> bool:
+    """Whether a write gives new data to an object that exists. A `PUT` without data can only create one."""
+    is_created = call.response is not None and call.response.status == 201
+    return (
+        kind_of(call) is Kind.UPDATE
+        and not is_created
+        and bool(call.fields or call.request.body.strip(b"{}"))
+    )
 
 
 def _count_applied(run: Run, request: RecordedRequest) -> int:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 from urllib.parse import unquote
 
@@ -18,6 +18,8 @@ from sagaproof._wire.normalize import leaves, plain
 from sagaproof._wire.suggestions import Undo, as_undo
 from sagaproof._words import (
     ends_of,
+    head_words,
+    is_closed_status,
     is_failed_status,
     is_message,
     is_undo,
@@ -50,7 +52,7 @@ def returned_values(call: RecordedRequest) -> Iterator[tuple[str, str]]:
 
 
 def guess_seen_undo(call: RecordedRequest, earlier: Sequence[RecordedRequest], service: ServiceGuess) -> None:
-    """If a call that was made after a failure names the object of an earlier write, make it its undo."""
+    """If a call that was made after a failure reverses an earlier write, make it its undo."""
     declared = service.route_of(call)
     if declared in service.writes:
         return
@@ -82,9 +84,22 @@ def _removes_by_handle(call: RecordedRequest, write: RecordedRequest) -> bool:
     is_bare = (
         not call.request.target.method and not targets_of(call) and is_undo(call.route.rpartition(".")[2])
     )
-    is_same_kind = bool(nouns_of(f"{call.address} {call.route}") & nouns_of(write.route))
+    is_same_kind = _subject_of(write.route) in _nouns_of_object(call)
     is_on_result = call.address == write.address and call.route.startswith(f"{write.route}.")
     return is_bare and (is_on_result or (is_same_kind and any(removals_of(write.route))))
+
+
+def _nouns_of_object(call: RecordedRequest) -> set[str]:
+    """Return the words for what a method acts on: `card` in `shop.remove_card` and in `shop.card.remove`."""
+    names = [call.address.rpartition(":")[2], *call.route.split(".")]
+    return next(filter(None, map(nouns_of, reversed(names))), set())
+
+
+def _subject_of(route: str) -> str:
+    """Return the word for what a write makes: `charge` in `create_card_charge` or `/cards/7/charges`."""
+    names = re.split(r"[./]", re.sub(r"^[A-Z]+ |\{\w+\}", "", route))
+    words = [word for name in names for word in head_words(name)]
+    return next((noun for word in reversed(words) for noun in nouns_of(word)), "")
 
 
 def _has_stray_id(call: RecordedRequest, write: RecordedRequest, earlier: Sequence[RecordedRequest]) -> bool:
@@ -113,20 +128,23 @@ def _is_replaced(write: RecordedRequest, later: Sequence[RecordedRequest]) -> bo
 def _links(
     call: RecordedRequest, earlier: Sequence[RecordedRequest], service: ServiceGuess
 ) -> Iterator[_Link]:
-    """Yield the ways in which a call names an object of an earlier write."""
+    """Yield the ways in which a call names the write that it reverses, or would reverse with the right id."""
     method, own_route = call.request.target.method, call.route
     is_named_as_undo = is_undo(own_route) or method in {"PUT", "PATCH"}
+    reversed_at = _position_of_reversed(call, earlier)
     for index, write in enumerate(earlier):
         route = service.route_of(write) if write.address == call.address else None
         if route not in service.writes or _is_replaced(write, earlier[index + 1 :]):
             continue
         shared_words = len(nouns_of(route) & nouns_of(own_route))
+        if reversed_at is None and _has_stray_id(call, write, earlier):
+            yield _Link((False, shared_words, False, False, index), route, "id", Undo(own_route, None, ""))
+        if index != reversed_at:
+            continue
         is_opposite = not method and own_route in {*removals_of(route), *ends_of(route)}
         if is_opposite or _removes_by_handle(call, write):
             # The result of a Mock often has no id to follow, but the names say enough.
             yield _Link((False, shared_words, False, True, index), route, None, Undo(own_route, None, ""))
-        if _has_stray_id(call, write, earlier):
-            yield _Link((False, shared_words, False, False, index), route, "id", Undo(own_route, None, ""))
         sent = sent_values(write, route)
         new = [(path, value) for path, value in returned_values(write) if value not in dict(sent).values()]
         for path, value in [*new, *sent]:
@@ -143,42 +161,82 @@ def _links(
                 yield _Link(rank, route, path, undo._replace(route=safe))
 
 
-def reverses(
+def _position_of_reversed(call: RecordedRequest, earlier: Sequence[RecordedRequest]) -> int | None:
+    """Return the write that a call of an error path reverses, or else the failed one that it is meant for."""
+    writes = {at: one for at, one in enumerate(earlier) if one.is_write}
+    applied = {at: one for at, one in writes.items() if one.response is not None and not one.failure}
+    failed_at = next((at for at, one in enumerate(earlier) if one.event and one.event.fault), len(earlier))
+    undone = reversals({**applied, len(earlier): call}, lambda at: at >= failed_at).get(len(earlier))
+    failed = {at: one for at, one in writes.items() if at not in applied}
+    return next(iter(undone or _reverses(call, failed, is_error_path=True)), None)
+
+
+def reversals(
+    writes: Mapping[int, RecordedRequest], is_error_path: Callable[[int], bool]
+) -> dict[int, list[int]]:
+    """Return for each undo among the writes of a run the one that it reverses, and then its parts.
+
+    The failure table, the rules and the guessed declarations all read this answer. It takes more than an id,
+    since a comment on an object has that too.
+    """
+    undone: dict[int, list[int]] = {}
+    standing: dict[int, RecordedRequest] = {}
+    for key, call in writes.items():
+        if found := _reverses(call, standing, is_error_path=is_error_path(key)):
+            undone[key] = found
+            standing = {at: write for at, write in standing.items() if at not in found}
+        else:
+            standing[key] = call
+    return undone
+
+
+def _reverses(
     call: RecordedRequest, earlier: Mapping[int, RecordedRequest], *, is_error_path: bool
 ) -> list[int]:
-    """Return the keys of the earlier writes of which nothing is left after a call.
-
-    This takes more than `guess_seen_undo`, since a comment on an object has its id too.
-    """
+    """Return the keys of the earlier writes of which nothing is left after a call."""
     is_removal = is_undo(call.route)
+    is_closing = is_error_path and _closes(call)
     candidates = {
         key: write
         for key, write in earlier.items()
         if write.address == call.address or _removes_by_handle(call, write)
     }
-    # The creation of an object comes before its parts, which have its id too.
-    targets = targets_of(call)
-    for key, write in sorted(candidates.items(), key=lambda item: (not new_ids(item[1]) & targets, -item[0])):
+    targets, nouns = targets_of(call), nouns_of(call.route)
+
+    def likelihood(key: int) -> tuple[bool, bool, int]:
+        # The creation of an object comes before its parts, which have its id too. Two kinds of object may
+        # have the same id, as in `DELETE /users/1` after a user and a group have been created.
+        has_id = bool(new_ids(candidates[key]) & targets)
+        return has_id, has_id and _subject_of(candidates[key].route) in nouns, key
+
+    for key in sorted(candidates, key=likelihood, reverse=True):
+        write, ids = candidates[key], new_ids(candidates[key])
         if write.route == call.route:
             if is_error_path and not is_removal and _overwrites(call, write):
                 return [key]
             continue
         is_opposite = call.route in {*removals_of(write.route), *ends_of(write.route)}
-        if not (is_removal or is_opposite) or is_undo(write.route):
+        if not (is_removal or is_opposite or (is_closing and ids & targets)) or is_undo(write.route):
             continue
-        ids = new_ids(write)
-        is_same_kind = nouns_of(call.route) <= nouns_of(write.route)
+        is_same_kind = nouns <= nouns_of(write.route)
         if (ids & targets and (is_error_path or is_same_kind)) or _removes_by_handle(call, write):
-            parts = (at for at, one in candidates.items() if _belongs_to(one, ids))
-            return list({key, *parts})
+            return [key, *(at for at, one in candidates.items() if at != key and _belongs_to(one, ids))]
         # The caller has chosen the name of the object, or a Mock has returned no id.
         is_named_alike = targets <= {value for _, value in sent_values(write, write.route)} | targets_of(
             write
         )
         creates = not write.is_update or "put" in words_of(write.route)
-        if is_named_alike and (is_opposite or (targets and is_same_kind and creates)):
+        # `remove_card("c_1")` takes nothing from `create_card_charge("c_1")`.
+        is_its_object = not nouns or _subject_of(write.route) in nouns or _belongs_to(write, targets)
+        if is_named_alike and (is_opposite or (targets and is_same_kind and is_its_object and creates)):
             return [key]
     return []
+
+
+def _closes(call: RecordedRequest) -> bool:
+    """Whether an update gives its object up, like `PATCH /orders/7` with the status `cancelled`."""
+    values = (value.lower() for _, value in leaves(call.data))
+    return call.is_update and any(is_failed_status(value) or is_closed_status(value) for value in values)
 
 
 def _belongs_to(write: RecordedRequest, ids: set[str]) -> bool:

@@ -174,10 +174,16 @@ def fails_like_a_client(request: Request) -> bool:
     return call is not None and call.client.wrapper is not None and not call.client.assumed
 
 
+def origin_behind(request: Request) -> Origin | None:
+    """Return what a mocked call stands for."""
+    call = _call_behind(request)
+    return None if call is None else call.origin
+
+
 def source_behind(request: Request) -> FunctionType | None:
     """Return the function of the project that a mocked call stands for, if it is known."""
-    call = _call_behind(request)
-    real = unwrapped(call.origin.real) if call is not None and call.origin else None
+    origin = origin_behind(request)
+    real = unwrapped(origin.real) if origin else None
     if not isinstance(real, FunctionType) or is_installed(real.__module__) or is_stub(real.__code__):
         return None
     return real

@@ -12,6 +12,7 @@ from sagaproof._checks import catalogue
 from sagaproof._checks.campaign_check import CampaignCheck, Check
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._checks.protocol import RunCheck
+from sagaproof._search.no_leftovers import NoLeftovers
 
 _WIDTH = 110
 
@@ -85,7 +86,7 @@ def error_pages() -> dict[str, str]:
 
 def explain_command(slug: str) -> str:
     """Return the command that explains a problem, a check or an error, or "" for a custom check."""
-    is_built_in = slug in set(Mistake) or slug in explanations() or slug in error_pages()
+    is_built_in = slug in {*Mistake, NoLeftovers.slug} or slug in explanations() or slug in error_pages()
     return f"sagaproof explain {slug}" if is_built_in else ""
 
 

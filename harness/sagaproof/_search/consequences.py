@@ -6,7 +6,7 @@ They are observations. No level, declaration of best effort or log record change
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from typing import NamedTuple
 
 from sagaproof._model.cached import cached
@@ -18,6 +18,8 @@ from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.overlap import holds_of
 from sagaproof._model.plan import Plan
+from sagaproof._model.reversal import RowKey
+from sagaproof._wire.normalize import VARIES
 
 
 class SecondAttempt(NamedTuple):
@@ -163,16 +165,43 @@ class Consequences:
     @cached
     def stays(self) -> list[Effect]:
         """The steps and commits that are in place when the first attempt has ended."""
+        return [effect for effect, is_left in self._fates if is_left]
+
+    @cached
+    def _fates(self) -> list[tuple[Effect, bool | None]]:
+        """Each step and commit, and whether anything is left of it. None means that its rows cannot tell."""
         changed = _committed_changes(self.first)
-        staying = []
+        fates: list[tuple[Effect, bool | None]] = []
         for effect in self._steps:
             if not self.first.operations[effect.full].is_commit:
-                is_in_place = not self.is_undone(effect)
-            else:
-                is_in_place = any((effect.system, one.table, one.key) in changed for one in effect.changes)
-            if is_in_place:
-                staying.append(effect)
-        return staying
+                fates.append((effect, not self.is_undone(effect)))
+                continue
+            rows = {self._is_row_left(effect, one, changed) for one in effect.changes}
+            fates.append((effect, True if True in rows else False if False in rows else None))
+        return fates
+
+    def _is_row_left(self, commit: Effect, change: Change, changed: Container[RowKey]) -> bool | None:
+        row, info = (commit.system, change.table, change.key), self.first.tables[commit.system, change.table]
+        if row in changed:
+            return True
+        if changed_fields(info, change):
+            return False
+        # A column with random data reads `<varies>` before and after a change, and also after its reversal.
+        if not any(
+            value == VARIES for name, value in (change.after or {}).items() if name not in info.volatile
+        ):
+            return None
+        writes = [
+            (one.call, other)
+            for one in self.first.commits
+            for other in one.changes
+            if (one.system, other.table, other.key) == row
+        ]
+        (first_call, _), (last_call, last) = writes[0], writes[-1]
+        if last.after is None:
+            return False
+        may_be_restored = any(first_call < failed.index < last_call for failed in self.failed)
+        return None if may_be_restored else True
 
     @cached
     def state(self) -> str:
@@ -190,7 +219,6 @@ class Consequences:
             return None
         ending, planned = self.first.ending, {one.point: one.fault for one in self.history.plan}
         attempts = (one.called.point for call in self.failed for one in call.arrivals)
-        staying = {effect.id for effect in self.stays}
         return Row(
             self.history.plan,
             step=self.failed[0].index + 1,
@@ -199,7 +227,7 @@ class Consequences:
             faults=(" + ".join(planned[point] for point in attempts if point in planned),),
             state=self.state,
             stays=self._names(self.stays),
-            undone=self._names(effect for effect in self._steps if effect.id not in staying),
+            undone=self._names(effect for effect, is_left in self._fates if is_left is False),
             afterwards=self._names(self._afterwards),
             missing=self._missing(self._writes),
             caller=self._caller(ending),
@@ -266,7 +294,8 @@ def _committed_changes(history: History) -> set[tuple[str, str, str]]:
         for change in commit.changes:
             row = (commit.system, change.table, change.key)
             net[row] = net.get(row, change)._replace(after=change.after)
-    return {row for row, change in net.items() if changed_fields(history.tables[row[:2]], change)}
+    touched = {row: change for row, change in net.items() if change.before != change.after}
+    return {row for row, change in touched.items() if changed_fields(history.tables[row[:2]], change)}
 
 
 def _counted(names: Counter[str]) -> tuple[str, ...]:

@@ -166,7 +166,17 @@ def rulings_of(trials: Trials) -> list[Ruling]:
     ]
     for trial in trials.clean_ups:
         found += [Ruling(_CLEAN_UP, trial, harm) for harm in _CLEAN_UP.find(trial, trials)]
+    found = list(map(_unless_unknown, found))
     return [_across_queue(_weighed(ruling, found, trials)) for ruling in found]
+
+
+def _unless_unknown(ruling: Ruling) -> Ruling:
+    """Do not say that the code does nothing about a failure, if a reaction could not have been seen."""
+    _, trial, harm = ruling
+    if not harm.rests_on_silence or not trial.reaction.why_unknown:
+        return ruling
+    says = f"it is unknown how the code handles a failure of {trial.failed.name}"
+    return ruling._replace(harm=Harm(harm.step, says, trial.reaction.why_unknown))
 
 
 def _across_queue(ruling: Ruling) -> Ruling:

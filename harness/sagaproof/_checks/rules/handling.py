@@ -30,7 +30,8 @@ def failure_as_data(trial: Trial, _trials: Trials) -> Iterator[Harm]:
         says = f"the failure of {failed.name} is used as its result, which raises {crash.error}: {crash.text}"
         yield Harm(failed, says, _why_no_crash(trial, crash), crash.place)
     elif reaction.returns_body and not (reaction.is_noticed or reaction.keeps_status or reaction.parser):
-        yield Harm(failed, f"nothing reads the status of {failed.name}, and its error body is returned")
+        says = f"nothing reads the status of {failed.name}, and its error body is returned"
+        yield Harm(failed, says, rests_on_silence=True)
 
 
 def _why_no_crash(trial: Trial, crash: Crash) -> str:
@@ -51,6 +52,8 @@ def _seems_to_succeed(trial: Trial, trials: Trials) -> bool:
     if trial.fault.family != "rejection" or trial.form:
         return True
     # Code that fails after an outage has chosen to accept this rejection.
+    if trials.lacks(trial.failed, "503"):
+        return False
     outages = (other for other in trials.failing(trial.failed) if other.fault.name == "503")
     return all(other.outcome is Outcome.SAME for other in outages)
 
@@ -60,13 +63,13 @@ def unchecked_failure(trial: Trial, trials: Trials) -> Iterator[Harm]:
     failed, reaction = trial.failed, trial.reaction
     if not failed.is_write:
         return
-    if trial.is_lost and trial.stored_success and not reaction.is_logged:
+    if trial.is_lost and trial.stored_success and trials.succeeds and not reaction.is_logged:
         says = f"{failed.name} fails, but {trial.stored_success} afterwards"
         guess = f"{trial.stored_success} records a success, even if the saga raises afterwards"
-        yield Harm(failed, says, guess=guess)
+        yield Harm(failed, says, guess=guess, rests_on_silence=True)
     elif _seems_to_succeed(trial, trials) and not reaction.is_noticed:
         says = f"nothing reads the failure of {failed.name}, and the action {trial.result}"
-        yield Harm(failed, says, _why_checked(trial) or _why_optional(trial))
+        yield Harm(failed, says, _why_checked(trial) or _why_optional(trial), rests_on_silence=True)
 
 
 def _why_checked(trial: Trial) -> str:
@@ -101,10 +104,12 @@ def false_success(trial: Trial, trials: Trials) -> Iterator[Harm]:
         return
     if not reaction.is_logged and not reaction.told:
         says = f"the failure of {failed.name} is discarded, and the action {trial.result}"
-        yield Harm(failed, says, _why_optional(trial) or _why_clean_up(trial, trials), reaction.handler)
+        excuse = _why_optional(trial) or _why_clean_up(trial, trials)
+        yield Harm(failed, says, excuse, reaction.handler, rests_on_silence=True)
     elif failed.kind is not Kind.COMMIT and all(step.name == failed.name for step in _other_work(trial)):
         says = f"its only external write, {failed.name}, fails, and the action {trial.result}"
-        yield Harm(failed, says, _why_optional(trial) or _why_reported(trial, trials), reaction.handler)
+        excuse = _why_optional(trial) or _why_reported(trial, trials)
+        yield Harm(failed, says, excuse, reaction.handler, rests_on_silence=True)
 
 
 def _other_work(trial: Trial) -> list[TrialStep]:
@@ -193,7 +198,7 @@ def failed_read(trial: Trial, trials: Trials) -> Iterator[Harm]:
         skipped = trials.missing(trial)[0]
         says = f"{failed.name} fails, so {skipped.name} is left out, and the action {trial.result}"
         excuse = f"{skipped.name} may write to no other system" if skipped.is_guess else ""
-        yield Harm(failed, says, excuse, reaction.handler)
+        yield Harm(failed, says, excuse, reaction.handler, rests_on_silence=True)
 
 
 def silent_clean_up(trial: Trial, _trials: Trials) -> Iterator[Harm]:
@@ -203,4 +208,5 @@ def silent_clean_up(trial: Trial, _trials: Trials) -> Iterator[Harm]:
     if trial.outcome is Outcome.SAME and not (
         is_raised or reaction.is_logged or reaction.told or reaction.parser
     ):
-        yield Harm(failed, f"the clean-up {failed.name} fails, and the action ends as if it had succeeded")
+        says = f"the clean-up {failed.name} fails, and the action ends as if it had succeeded"
+        yield Harm(failed, says, rests_on_silence=True)

@@ -13,6 +13,8 @@ from sagaproof._words import completes_draft
 _NAME_MIN: Final = 5
 """Shorter values, such as `False`, are equal by chance."""
 
+_UNKNOWN_LOG: Final = "the code may log its id, in a thread that cannot be traced"
+
 
 def orphan(trial: Trial, trials: Trials) -> Iterator[Harm]:
     """Find a new object that nobody knows of after the action has failed."""
@@ -32,7 +34,8 @@ def orphan(trial: Trial, trials: Trials) -> Iterator[Harm]:
         ):
             continue
         says = f"{failed.name} is rejected, and what {step.name} has created stays with no record of it"
-        yield Harm(step, says, _why_no_orphan(step, trial), ordering_place(step, failed))
+        excuse = _why_no_orphan(step, trial) or _why_maybe_known(step, trial, trials)
+        yield Harm(step, says, excuse, ordering_place(step, failed))
         return  # the later ones are often its parts
 
 
@@ -107,6 +110,21 @@ def _why_no_orphan(step: TrialStep, trial: Trial) -> str:
     return f"{guessed[0]} may write to no other system" if guessed else ""
 
 
+def _why_maybe_known(step: TrialStep, trial: Trial, trials: Trials) -> str:
+    """Return what could show that an object is recorded or picked up, and was not observed."""
+    if not trial.reaction.is_traced:
+        return _UNKNOWN_LOG
+    if trials.lacks(step, "409"):
+        return "it is unknown what the code does if the object exists already"
+    return _why_maybe_resumed(step, trial)
+
+
+def _why_maybe_resumed(step: TrialStep, trial: Trial) -> str:
+    return (
+        "it is unknown whether a second attempt goes on with it" if step.name in trial.maybe_resumed else ""
+    )
+
+
 def _undone_in(step: TrialStep, trials: Trials) -> Trial | None:
     """Return a run whose error path undoes this write."""
     point = step.call.first.point
@@ -171,7 +189,7 @@ def _why_no_undo(step: TrialStep, trial: Trial, trials: Trials) -> str:
             return f"{later.name} has succeeded, and may be the point of no return"
     if step.is_named_in("\n".join(one.sent for one in trial.error_path)):
         return "the error path passes its id on"
-    return ""
+    return _why_maybe_resumed(step, trial)
 
 
 def lost_work(trial: Trial, trials: Trials) -> Iterator[Harm]:
@@ -244,7 +262,7 @@ def lost_data(trial: Trial, trials: Trials) -> Iterator[Harm]:
 def _not_replaced(trial: Trial) -> Iterator[Harm]:
     failed = trial.failed
     alike = [step for step in trial.before if step.service == failed.service and step.nouns == failed.nouns]
-    writes = [step for step in alike if step.is_write]
+    writes = [step for step in alike if step.is_write and not _is_of_other_object(step, failed)]
     if not writes or writes[-1].kind is not Kind.REMOVAL or not writes[-1].stays:
         return
     removal, excuse = writes[-1], ""
@@ -254,9 +272,18 @@ def _not_replaced(trial: Trial) -> Iterator[Harm]:
         excuse = "both have the same name, so the old one may have to go first"
     elif failed.is_message:
         excuse = f"{failed.name} is named like a message"
+    elif removal.ids and len(failed.targets) > len(removal.ids):
+        # `delete_dish(menu, "soup")` and `update_dish(menu, "stew", 950)` share only the id of a parent.
+        excuse = "their ids differ in part, so they may be about different objects"
     says = f"{removal.name} has removed the old value when {failed.name} fails, so neither is left"
     guess = f"{failed.name} replaces what {removal.name} removes"
     yield Harm(removal, says, excuse, ordering_place(removal, failed), guess)
+
+
+def _is_of_other_object(removal: TrialStep, update: TrialStep) -> bool:
+    """Whether an update keeps its own old value if it fails, as `PUT /dishes/2` after `DELETE /dishes/1`."""
+    has_ids = removal.kind is Kind.REMOVAL and bool(removal.ids and update.targets)
+    return has_ids and removal.ids.isdisjoint(update.targets)
 
 
 def _lost_record(trial: Trial) -> Iterator[Harm]:
@@ -266,7 +293,8 @@ def _lost_record(trial: Trial) -> Iterator[Harm]:
     if any(step.stays and failed.is_named_in(step.deleted) for step in trial.steps):
         says = f"{failed.name} fails, but the row with the id of its object is deleted"
         is_logged = trial.reaction.is_logged and failed.is_named_in(trial.reaction.known)
-        yield Harm(failed, says, "the log has the id" if is_logged else "", trial.reaction.handler)
+        excuse = "" if trial.reaction.is_traced else _UNKNOWN_LOG
+        yield Harm(failed, says, "the log has the id" if is_logged else excuse, trial.reaction.handler)
 
 
 def emptied_retry(trial: Trial, _trials: Trials) -> Iterator[Harm]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from typing import NamedTuple
@@ -12,6 +12,7 @@ from typing import NamedTuple
 from sagaproof._checks.fate.record import State
 from sagaproof._model.fault import Application, Fault
 from sagaproof._model.history import Call, History
+from sagaproof._model.point import Point
 
 
 class Kind(Enum):
@@ -46,6 +47,7 @@ class TrialStep:
         has_other_sender: Whether other lines make its last attempt than its first, unlike in a retry loop.
         nouns: The words of its route that say what it is about.
         ids: The ids of what it has created or, for a removal, of what it names.
+        targets: The values that may name the object to which an update gives new data.
         sent: The values of its request, or of the rows that a commit stores.
         deleted: The values of the rows that a commit deletes.
         is_message: Whether it is named like a message to a person or a queue.
@@ -67,6 +69,7 @@ class TrialStep:
     has_other_sender: bool = False
     nouns: frozenset[str] = frozenset()
     ids: frozenset[str] = frozenset()
+    targets: frozenset[str] = frozenset()
     sent: str = ""
     deleted: str = ""
     is_message: bool = False
@@ -135,6 +138,9 @@ class Reaction(NamedTuple):
         returns_body: Whether the caller gets its body.
         known: All that it has logged, raised, returned or stored in its arguments.
         crash: Its first programming error.
+        is_traced: Whether the code that makes the failed call was traced. If not, the rest may lack anything.
+        has_control: Whether the run with which it is compared is free of failures that this one lacks. If
+            not, both may run the same handler, and then they do not differ.
     """
 
     is_noticed: bool = False
@@ -147,6 +153,15 @@ class Reaction(NamedTuple):
     returns_body: bool = False
     known: str = ""
     crash: Crash | None = None
+    is_traced: bool = True
+    has_control: bool = True
+
+    @property
+    def why_unknown(self) -> str:
+        """Why it proves nothing that no reaction was seen."""
+        if not self.is_traced:
+            return "the call is made in a thread that cannot be traced"
+        return "" if self.has_control else "the test makes another call fail, which may have the same handler"
 
 
 class Retries(NamedTuple):
@@ -186,6 +201,7 @@ class Trial:
         reaction: What else the application does.
         retries: The writes that it repeats.
         rerun: The second attempt, if the test's mocks allow one.
+        maybe_resumed: The writes of which it is unknown whether a second attempt makes them again.
         doubt: Why the run depends on a guess about the way in which a mock fails.
         form: The exception that the mock raises, if that was taken from a handler around the call.
         is_invented: Whether the application gets an error body or an exception that is not the vendor's own.
@@ -201,6 +217,7 @@ class Trial:
     reaction: Reaction
     retries: Sequence[Retries]
     rerun: Rerun | None
+    maybe_resumed: frozenset[str] = frozenset()
     doubt: str
     form: str
     is_invented: bool
@@ -239,9 +256,9 @@ class Trial:
 class Trials(NamedTuple):
     """The calls of an action's fault-free run, and its runs with one fault.
 
-    It `succeeds` unless its test expects a failure, and `says_success` if its result is a status and no data.
-    In the `clean_ups`, a removal in the error path fails too. Each is compared with the run in which that
-    succeeds.
+    It `succeeds` unless its test expects a failure or makes a write fail, and `says_success` if its result is
+    a status and no data. In the `clean_ups`, a removal in the error path fails too. Each is compared with the
+    run in which that succeeds. The faults in `untried` have no run: time ran out, or it was stopped.
     """
 
     usual: Sequence[TrialStep]
@@ -249,6 +266,11 @@ class Trials(NamedTuple):
     succeeds: bool
     says_success: bool
     clean_ups: Sequence[Trial] = ()
+    untried: Collection[tuple[Point, str]] = ()
+
+    def lacks(self, step: TrialStep, fault: str) -> bool:
+        """Whether it is unknown what a fault at this call leads to."""
+        return (step.call.first.point, fault) in self.untried
 
     def failing(self, step: TrialStep) -> list[Trial]:
         """Return the runs whose fault is at this call."""
@@ -268,7 +290,8 @@ def _applied(steps: Iterable[TrialStep]) -> Counter[str]:
 class Harm(NamedTuple):
     """The finding of a rule in a run: the `step` that it is about, and the `place` to fix.
 
-    With an `excuse` it is only a warning. `guess` is what would make it false if it were wrong.
+    With an `excuse` it is only a warning. `guess` is what would make it false if it were wrong. One that
+    `rests_on_silence` is found because the code was not seen to react.
     """
 
     step: TrialStep
@@ -276,6 +299,7 @@ class Harm(NamedTuple):
     excuse: str = ""
     place: str = ""
     guess: str = ""
+    rests_on_silence: bool = False
 
 
 def ordering_place(step: TrialStep, other: TrialStep) -> str:

@@ -6,6 +6,7 @@ import dis
 import inspect
 import logging
 import re
+import sys
 import time
 from collections.abc import Iterator
 from datetime import datetime, timedelta
@@ -78,6 +79,8 @@ _SCHEDULERS: Final = frozenset({"anyio", "asgiref", "asyncio", "functools", "sta
 _HOLDERS: Final = frozenset({"_contextvars", "_thread", "builtins", "importlib", "types", "typing"})
 """Like a lazy proxy, the objects of these modules may hold or return anything."""
 
+_ITEM_CHANGES: Final = frozenset({"DELETE_SUBSCR", "STORE_SUBSCR"})
+
 _FUNCTIONS_MAX: Final = 200
 
 
@@ -91,6 +94,9 @@ def effect_of_call(origin: Origin, caller: FrameType | None = None) -> Effect:
         return Effect.LOCAL
     effect = effect_of(origin.path)
     if effect is not Effect.UNKNOWN and not is_accessor(origin) and _is_remote(origin):
+        # A read keeps its number in plans.
+        if effect is Effect.WRITE and is_local_method(origin):
+            return Effect.LOCAL
         # `create_client` may only build one, or create a customer.
         is_builder = effect is Effect.WRITE and is_connection(origin.path)
         return Effect.LOCAL if is_builder and not _may_write(origin, SourceCall()) else effect
@@ -124,7 +130,7 @@ def _evidence(origin: Origin, call: SourceCall) -> bool | tuple[FunctionType, ty
         return True
     if is_library and _stays_local(known, name, is_exact=real is not None):
         return real is None and (name == CALL or is_message(name))
-    if is_monitoring(origin) or not _looks_like_action(origin, call):
+    if (real is None and call.is_on_stream) or is_monitoring(origin) or not _looks_like_action(origin, call):
         return False
     # An SDK often names a read after what it returns.
     return body if body and not (call.is_discarded or verb_of(name) or is_sending(name)) else True
@@ -164,6 +170,39 @@ def _body_may_write(start: FunctionType, owner: type | None) -> bool:
             if evidence is not False and evidence not in functions:
                 functions.append(evidence)  # a queue
     return False
+
+
+def is_local_method(origin: Origin) -> bool:
+    """Whether the source of a method shows that it makes no use of the connection that its object may have.
+
+    In a class that is named like a client, such a method may be a placeholder for one that does.
+    """
+    real, owner = unwrapped(origin.real), origin.owner
+    if not isinstance(real, FunctionType) or not inspect.isclass(owner) or is_installed(module_name(real)):
+        return False
+    return not _is_named_like_client(origin) and _is_self_contained(real, owner)
+
+
+@lru_cache(maxsize=1024)
+def _is_self_contained(start: FunctionType, owner: type) -> bool:
+    """Whether a function, and each that it calls, only works on plain data."""
+    functions: list[tuple[FunctionType, type | None]] = [(start, owner)]
+    for function, cls in functions:
+        # `self.cache[key] = value` may be a request.
+        has_item = any(step.opname in _ITEM_CHANGES for step in dis.get_instructions(function))
+        if has_item or is_stub(function.__code__) or len(functions) > _FUNCTIONS_MAX:
+            return False
+        for origin, _ in _callees(function, cls):
+            real, name = unwrapped(origin.real), _name_of(origin)
+            if real is None:
+                if name not in _VALUE_NAMES or verb_of(name):  # `fields.items()`, but not `api.get(path)`
+                    return False
+            elif isinstance(real, FunctionType) and not is_installed(module_name(real)):
+                callee = (real, origin.owner if inspect.isclass(origin.owner) else None)
+                functions += [] if callee in functions else [callee]  # a queue
+            elif package_of(real) not in sys.stdlib_module_names or not has_no_transport(real):
+                return False
+    return True
 
 
 def _callees(function: FunctionType, cls: type | None) -> Iterator[tuple[Origin, SourceCall]]:
@@ -239,11 +278,14 @@ def _is_remote(origin: Origin) -> bool:
         return True
     if package_of(known) in LOCAL_PACKAGES:
         return False
-    if inspect.isclass(origin.owner):
-        names.append(origin.owner.__name__)
-    if any(is_client(name) for name in names):
+    if _is_named_like_client(origin):
         return True
     if known is None:
         return is_message(origin.path)
     owner: Any = origin.owner if inspect.isclass(origin.owner) else None
     return reaches_transport(hashable(known), owner)
+
+
+def _is_named_like_client(origin: Origin) -> bool:
+    owners = [origin.owner.__name__] if inspect.isclass(origin.owner) else []
+    return any(map(is_client, (origin.service, *origin.steps[:-1], *owners)))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import io
 import warnings
 from collections.abc import Iterator
 from functools import lru_cache
@@ -31,6 +32,8 @@ class SourceCall(NamedTuple):
     then: str = ""
     """The method that is called on its result at once."""
     is_on_container: bool = False
+    is_on_stream: bool = False
+    """It is a method of files, on an object to which the module writes as to one: `out.write(text)`."""
 
 
 @lru_cache(maxsize=4096)
@@ -67,6 +70,14 @@ def _calls_by_end(filename: str) -> dict[tuple[int | None, int | None], SourceCa
             value = getattr(parent, "value", None)
             is_container = isinstance(value, _CONTAINERS) or _steps(value) in {("dict", CALL), ("set", CALL)}
             containers[_steps(node)] = is_container and containers.get(_steps(node), True)
+    streams = {
+        _steps(node.func)[:-1]
+        for node in parents
+        if isinstance(node, ast.Call)
+        and _steps(node.func)[1:][-1:] == ("write",)
+        and len(node.args) == 1
+        and not node.keywords
+    }
     calls = {}
     for node, parent in parents.items():
         if isinstance(node, ast.Call):
@@ -82,6 +93,8 @@ def _calls_by_end(filename: str) -> dict[tuple[int | None, int | None], SourceCa
                 is_getter=getattr(user, "iter", None) in {node, parent} or not (arguments or is_handed_on),
                 then=parent.attr if is_chained and isinstance(parent, ast.Attribute) else "",
                 is_on_container=containers.get(_steps(node.func)[:-1], False),
+                is_on_stream=_steps(node.func)[:-1] in streams
+                and hasattr(io.TextIOBase, _steps(node.func)[-1]),
             )
     return calls if tree.body else None
 

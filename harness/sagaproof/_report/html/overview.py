@@ -79,7 +79,7 @@ def overview(report: Report) -> Overview:
         plans=plans,
         cells={name: sum(getattr(one.cells, name) for one in scenarios) for name in CellsPart.model_fields},
         verdicts=Counter(verdict(one) for one in scenarios),
-        levels=tuple(dict.fromkeys(one.level for one in scenarios)),
+        levels=tuple(dict.fromkeys(one.level for one in scenarios if one.checks or one.status != "clean")),
         has_errors=bool(report.problems) or any(one.status == "error" for one in scenarios),
     )
 

@@ -55,6 +55,8 @@ def level_line(scenario: ScenarioPart) -> str:
     above = next_level(scenario.level)
     if above is None or scenario.status != "clean" or scenario.replayed is not None:
         return ""
+    if not scenario.checks:
+        return ""  # an audit has applied only its rules
     if scenario.examples is not None and scenario.cells.skipped:
         return ""  # a machine has passed a level only if it has tried all of it
     flag = "--saga-level=" if "::" in scenario.name else "--level "
