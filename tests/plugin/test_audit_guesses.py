@@ -5,8 +5,8 @@ import textwrap
 import pytest
 from tests.plugin.audited import AUDIT, printed_command, with_responses
 
-from sagaproof._audit.results import no_result, no_results
-from sagaproof._audit.summary import _condensed
+from sagaproof._audit.results import no_result
+from sagaproof._audit.summary import _warning_lines
 
 # What the code accepts ----------------------------------------------------------------------------------
 
@@ -49,11 +49,9 @@ def test_a_warning_is_shown_without_verbose_output(example):
     with_responses(example, body).run(*AUDIT).came_to(0, passed=1).prints_line("warning:", "timeout")
 
 
-def test_the_three_most_common_warnings_are_shown_and_the_others_counted():
+def test_each_warning_is_shown_once_and_the_most_common_first():
     tests = [no_result("test") | {"warnings": list(texts)} for texts in ("abcde", "de", "e")]
-    *shown, rest = _condensed(tests, no_results())
-    assert shown == ["warning: e", "warning: d", "warning: a"]
-    assert " 2 more " in rest
+    assert _warning_lines(tests) == [f"warning: {text}" for text in "edabc"]
 
 
 def test_a_job_that_marks_an_item_as_failed_and_goes_on_has_handled_it(example):

@@ -142,6 +142,8 @@ class Reactions:
         patches.wrap(Job, "call", self._call_job)
         if not is_mock(print):
             patches.wrap(builtins, "print", self._print)
+        if not is_mock(threading.excepthook):
+            patches.wrap(threading, "excepthook", self._end_thread)
         self._is_watching = True
         threading.settrace(self._trace_call)
         sys.settrace(self._trace_call)
@@ -169,6 +171,12 @@ class Reactions:
             return original(*args, **kwargs)
         finally:
             sys.settrace(previous)
+
+    def _end_thread(self, original: Callable[..., object], ending: threading.ExceptHookArgs, /) -> None:
+        """Python prints the exception that ends a thread, which is output like any other."""
+        if self._is_watching and ending.exc_traceback is not None:
+            self._note(ending.exc_traceback.tb_frame, "", {"error": ending.exc_value})
+        original(ending)
 
     def _print(self, original: Callable[..., None], /, *values: object, **options: Any) -> None:
         if self._is_watching and not is_finalizing() and (caller := calling_frame()) is not None:

@@ -91,6 +91,20 @@ def test_every_id_in_the_source_has_a_page() -> None:
         assert f"# {name}\n" in explanation_page(name)
 
 
+def test_every_id_that_a_problem_can_have_is_explained(capsys: pytest.CaptureFixture[str]) -> None:
+    # A problem is named after its mistake, or else after its check, which need not be in the catalogue.
+    checks = set()
+    for path in Path(testing.__file__).parents[1].rglob("*.py"):
+        for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
+            if isinstance(node, ast.Assign) and getattr(node.targets[0], "id", "") == "slug":
+                checks |= {node.value.value} if isinstance(node.value, ast.Constant) else set()
+    assert checks > {"no-leftovers", *(check.slug for check in catalogue.ALL)}
+    for name in (*Mistake, *(rule.mistake for rule in RULES.values()), *checks):
+        assert explain_command(name) == f"sagaproof explain {name}"
+        assert cli.main(["explain", name]) == 0
+        assert f"# {name}\n" in capsys.readouterr().out
+
+
 @pytest.mark.parametrize("mistake", EXAMPLES)
 def test_the_example_on_the_page_of_a_problem_has_that_problem(mistake):
     page = explanation_page(mistake)

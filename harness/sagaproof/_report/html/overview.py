@@ -79,9 +79,14 @@ def overview(report: Report) -> Overview:
         plans=plans,
         cells={name: sum(getattr(one.cells, name) for one in scenarios) for name in CellsPart.model_fields},
         verdicts=Counter(verdict(one) for one in scenarios),
-        levels=tuple(dict.fromkeys(one.level for one in scenarios if one.checks or one.status != "clean")),
+        levels=tuple(dict.fromkeys(filter(None, map(level_of, scenarios)))),
         has_errors=bool(report.problems) or any(one.status == "error" for one in scenarios),
     )
+
+
+def level_of(scenario: ScenarioPart) -> str:
+    """Return the level of a scenario, or "" if it has passed without any check, by the rules of an audit."""
+    return scenario.level if scenario.checks or scenario.status != "clean" else ""
 
 
 def verdict(scenario: ScenarioPart) -> str:

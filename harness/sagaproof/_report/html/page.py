@@ -18,7 +18,7 @@ from sagaproof._report.failure_table import HEADINGS, cells_of, leftovers_text
 from sagaproof._report.formatting import group_by_message, plural
 from sagaproof._report.html.finding import CardView, anchors, cards, outcome_text
 from sagaproof._report.html.grid import MEANINGS, grid_view, state_label
-from sagaproof._report.html.overview import overview, verdict
+from sagaproof._report.html.overview import level_of, overview, verdict
 from sagaproof._report.html.problem import ProblemView, by_impact, problem_views, short_places
 from sagaproof._report.html.state import value_text
 from sagaproof._report.schema import CheckPart, CodePart, FindingPart, Report, ScenarioPart, UndoCodePart
@@ -85,6 +85,7 @@ def _environment() -> Environment:
     )
     found.filters.update(value=value_text, outcome=outcome_text, place=_file_names, plural=plural)
     found.filters.update(effect=effect_of, explain=explain_command, meaning=meaning_of, label=state_label)
+    found.filters.update(level=level_of)
     return found
 
 
