@@ -325,6 +325,19 @@ def test_a_problem_has_the_same_undos_as_the_row_of_its_run(example, handler, un
         assert not {left["operation"] for left in one["residue"]} & set(undone)
 
 
+@pytest.mark.parametrize("clean_up", ['send("POST", "gym.test/towels/tw_1/return")', "client.delete_towel()"])
+def test_an_unexplained_write_of_a_rollback_is_no_problem(example, clean_up):
+    body = """
+        locker = send("POST", "gym.test/lockers")["id"]
+        try: send("PUT", "doors.test/keys/ada")
+        except OSError:
+            send("DELETE", f"gym.test/lockers/{locker}")
+            HERE
+            raise
+    """
+    assert verdict(project_of(example, body, clean_up))[0] == []
+
+
 # Reports ------------------------------------------------------------------------------------------------
 
 

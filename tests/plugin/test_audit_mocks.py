@@ -56,7 +56,7 @@ def test_an_exception_for_server_errors_is_not_raised_for_a_timeout(example):
 def test_an_error_in_a_successful_response_marks_a_test_of_a_failure(example):
     body = "def run(): requests.post(f'{URL}/orders', timeout=5)"
     project = with_responses(example, body, "post.return_value.json.return_value = {'ok': False}; app.run()")
-    project.run(*AUDIT).came_to(0, passed=1).says("gap: actions that fail without a fault")
+    project.run(*AUDIT).came_to(0, passed=1).says("is unknown", "[ignored-failure]")
     happy = (project.path / "test_app.py").read_text().replace("False", "True")
     example({"test_happy": happy}).run(*AUDIT).came_to(1, passed=2).says("--from-test test_happy.py")
 

@@ -330,7 +330,7 @@ class AuditedAction:
             assert isinstance(subject.host, HostedSaga)
             subject.host.reuse(comparison.recording.entry)
             is_task = isinstance(exploration.saga, CeleryTask)
-            subject = replace(subject, ruled=comparison.ruled(is_task=is_task))
+            subject = replace(subject, ruled=comparison.ruled(is_task=is_task, is_guessed=True))
             # The recorded rows are shown instead. They have second attempts, and rest on no declaration.
             return replace(run_campaign(subject, settings, options.selection, world=world), rows=[])
         finally:

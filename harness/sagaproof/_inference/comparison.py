@@ -76,9 +76,16 @@ class Comparison:
         """Return the runs that show the problems."""
         return [self._runs[trial] for trial in dict.fromkeys(ruling.trial for ruling in self.problems)]
 
-    def ruled(self, *, is_task: bool) -> Ruled:
-        """Return what the checks of a campaign that follows leave to the rules."""
+    def ruled(self, *, is_task: bool, is_guessed: bool = False) -> Ruled:
+        """Return what the checks of a campaign that follows leave to the rules.
+
+        If its declarations are guessed, a write that only error paths make may be an unknown undo.
+        """
         judged: set[tuple[str, str]] = set()
+        if is_guessed:
+            names = {step.name for trial in self._trials.faulted for step in trial.error_path}
+            names -= {step.name for step in self._trials.usual}
+            judged.update((Mistake.RESUMED_AFTER_ROLLBACK.value, name) for name in names)
         for trial in self._trials.faulted:
             judged.update(
                 (Mistake.DUPLICATE_WRITE.value, one.step.name) for one in trial.retries if one.copies
@@ -134,7 +141,7 @@ class Comparison:
             text = f"{name} follows a failure, but is linked to no write, so order and pivot are unchecked"
             collector.add(Notice("unchecked", "clean-ups of unknown writes", text))
         if not self._trials.succeeds:
-            text = "the action or a write fails without a fault, so no rule compares it with a success"
+            text = "the action fails without a fault, so the rules that compare with a success do not apply"
             collector.add(Notice("unchecked", "actions that fail without a fault", text))
         for trial in (one.trial for one in self._rulings if one.is_problem):
             collector.mark_violated(OPAQUE.name, shortest_plan(trial.history))

@@ -75,8 +75,7 @@ class TrialBuilder:
         return Trials(
             self._steps(usual, RecordedConsequences(usual, usual)),
             faulted,
-            succeeds=not has_failed(usual.returned, None)
-            and not any(call.is_write for call in _own_failures(usual)),
+            succeeds=not has_failed(usual.returned, None),
             says_success=any(map(is_status, usual.returned)),
             clean_ups=list(self.runs)[len(faulted) :],
             untried={(one.point, one.fault) for one in (*self._recording.skipped, *stopped)},
@@ -128,6 +127,8 @@ class TrialBuilder:
         failed = steps[consequences.failed[0].index]
         doubts = (response.doubt for response in run.history.of(Responded))
         claim, stored = self._claim, run.states - run.earlier_states
+        if self._recording.failures_of_test():
+            stored = frozenset()  # the state in which a test of a failure ends is no success
         result = describe_result(run.returned[0], self._usual.returned) if run.returned else "raises"
         rerun = self._rerun(run, consequences)
         sent_again = {call.point.operation for call in consequences.sent_before_misled()}

@@ -113,16 +113,10 @@ def _has_stray_id(call: RecordedRequest, write: RecordedRequest, earlier: Sequen
     return own is not None and named[-1] not in known and without_numbers(named[-1]) == without_numbers(own)
 
 
-def _is_replaced(write: RecordedRequest, later: Sequence[RecordedRequest]) -> bool:
-    """Whether a later write has taken its place, so that a refund with its id is the undo of the capture."""
-    return any(
-        one.address == write.address
-        and one.response is not None
-        and one.response.status < 400
-        and makes_final(one.path.rpartition("/")[2], write.route)
-        and new_ids(write) & targets_of(one)
-        for one in later
-    )
+def _replaces(later: RecordedRequest, write: RecordedRequest) -> bool:
+    """Whether a write takes the place of an earlier one, as a capture does for its authorization."""
+    is_final = later.address == write.address and makes_final(later.path.rpartition("/")[2], write.route)
+    return is_final and bool(new_ids(write) & targets_of(later))
 
 
 def _links(
@@ -134,7 +128,7 @@ def _links(
     reversed_at = _position_of_reversed(call, earlier)
     for index, write in enumerate(earlier):
         route = service.route_of(write) if write.address == call.address else None
-        if route not in service.writes or _is_replaced(write, earlier[index + 1 :]):
+        if route not in service.writes:
             continue
         shared_words = len(nouns_of(route) & nouns_of(own_route))
         if reversed_at is None and _has_stray_id(call, write, earlier):
@@ -202,15 +196,18 @@ def _reverses(
         if write.address == call.address or _removes_by_handle(call, write)
     }
     targets, nouns = targets_of(call), nouns_of(call.route)
+    # What a removal is called with is an id, whatever the response has called it: `{"data": {"hold": 7}}`.
+    named = _named_by(call) if is_removal else set()
+    ids_of = {key: new_ids(write) | (named & _new_values(write)) for key, write in candidates.items()}
 
     def likelihood(key: int) -> tuple[bool, bool, int]:
         # The creation of an object comes before its parts, which have its id too. Two kinds of object may
         # have the same id, as in `DELETE /users/1` after a user and a group have been created.
-        has_id = bool(new_ids(candidates[key]) & targets)
+        has_id = bool(ids_of[key] & targets)
         return has_id, has_id and _subject_of(candidates[key].route) in nouns, key
 
     for key in sorted(candidates, key=likelihood, reverse=True):
-        write, ids = candidates[key], new_ids(candidates[key])
+        write, ids = candidates[key], ids_of[key]
         if write.route == call.route:
             if is_error_path and not is_removal and _overwrites(call, write):
                 return [key]
@@ -220,7 +217,10 @@ def _reverses(
             continue
         is_same_kind = nouns <= nouns_of(write.route)
         if (ids & targets and (is_error_path or is_same_kind)) or _removes_by_handle(call, write):
-            return [key, *(at for at, one in candidates.items() if at != key and _belongs_to(one, ids))]
+            # A refund has the id of an authorization, and is the undo of its capture.
+            final = [at for at, one in candidates.items() if at > key and _replaces(one, write)]
+            parts = [at for at, one in candidates.items() if _belongs_to(one, ids)]
+            return list(dict.fromkeys([*final[-1:], key, *parts]))
         # The caller has chosen the name of the object, or a Mock has returned no id.
         is_named_alike = targets <= {value for _, value in sent_values(write, write.route)} | targets_of(
             write
@@ -231,6 +231,20 @@ def _reverses(
         if is_named_alike and (is_opposite or (targets and is_same_kind and is_its_object and creates)):
             return [key]
     return []
+
+
+def _named_by(call: RecordedRequest) -> set[str]:
+    """Return the parameters in the path of a request, and those of its fields that may be its object."""
+    fields = [(path, value) for path, value in leaves(call.data) if not value.endswith(" object>")]
+    parameters = Route.parse(call.route).match(call.request.target.method, call.path) or {}
+    return {*parameters.values(), *(value for path, value in fields if may_hold_id(path) or len(fields) == 1)}
+
+
+def _new_values(call: RecordedRequest) -> set[str]:
+    """Return the values of a response that its request did not have."""
+    return {value for _, value in returned_values(call)} - {
+        value for _, value in sent_values(call, call.route)
+    }
 
 
 def _closes(call: RecordedRequest) -> bool:

@@ -63,7 +63,7 @@ def unchecked_failure(trial: Trial, trials: Trials) -> Iterator[Harm]:
     failed, reaction = trial.failed, trial.reaction
     if not failed.is_write:
         return
-    if trial.is_lost and trial.stored_success and trials.succeeds and not reaction.is_logged:
+    if trial.is_lost and trial.stored_success and not reaction.is_logged:
         says = f"{failed.name} fails, but {trial.stored_success} afterwards"
         guess = f"{trial.stored_success} records a success, even if the saga raises afterwards"
         yield Harm(failed, says, guess=guess, rests_on_silence=True)

@@ -161,7 +161,7 @@ class Reaction(NamedTuple):
         """Why it proves nothing that no reaction was seen."""
         if not self.is_traced:
             return "the call is made in a thread that cannot be traced"
-        return "" if self.has_control else "the test makes another call fail, which may have the same handler"
+        return "" if self.has_control else "the test has a failure of its own, which may run the same handler"
 
 
 class Retries(NamedTuple):
@@ -256,9 +256,9 @@ class Trial:
 class Trials(NamedTuple):
     """The calls of an action's fault-free run, and its runs with one fault.
 
-    It `succeeds` unless its test expects a failure or makes a write fail, and `says_success` if its result is
-    a status and no data. In the `clean_ups`, a removal in the error path fails too. Each is compared with the
-    run in which that succeeds. The faults in `untried` have no run: time ran out, or it was stopped.
+    It `succeeds` unless its test expects a failure, and `says_success` if its result is a status and no data.
+    In the `clean_ups`, a removal in the error path fails too. Each is compared with the run in which that
+    succeeds. The faults in `untried` have no run: time ran out, or it was stopped.
     """
 
     usual: Sequence[TrialStep]
