@@ -76,9 +76,16 @@ class Comparison:
         """Return the runs that show the problems."""
         return [self._runs[trial] for trial in dict.fromkeys(ruling.trial for ruling in self.problems)]
 
-    def ruled(self, *, is_task: bool) -> Ruled:
-        """Return what the checks of a campaign that follows leave to the rules."""
+    def ruled(self, *, is_task: bool, is_guessed: bool = False) -> Ruled:
+        """Return what the checks of a campaign that follows leave to the rules.
+
+        If its declarations are guessed, a write that only error paths make may be an unknown undo.
+        """
         judged: set[tuple[str, str]] = set()
+        if is_guessed:
+            names = {step.name for trial in self._trials.faulted for step in trial.error_path}
+            names -= {step.name for step in self._trials.usual}
+            judged.update((Mistake.RESUMED_AFTER_ROLLBACK.value, name) for name in names)
         for trial in self._trials.faulted:
             judged.update(
                 (Mistake.DUPLICATE_WRITE.value, one.step.name) for one in trial.retries if one.copies
@@ -155,8 +162,10 @@ class Comparison:
 
     def _finding(self, ruling: Ruling) -> Finding:
         rule, trial, harm = ruling
-        history = trial.history.bare()
-        history.plan, history.twin = shortest_plan(history), self.recording.fault_free.history
+        history, usual = trial.history.bare(), self.recording.fault_free
+        # Its timeline and its leftovers have the same undos as the row of its run.
+        history.events = RecordedConsequences(self._runs[trial], usual).events_with_undos()
+        history.plan, history.twin = shortest_plan(history), usual.history
         hits = {injection.point: count for injection, count in history.injected.items()}
         history.injected = {injection: hits[injection.point] for injection in history.plan}
         key = FindingKey(rule.slug, tuple(where for where, _ in cells_of(history)), history.claim)
