@@ -185,10 +185,12 @@ def ends_of(name: str) -> Iterator[str]:
 
 def opposes(step: str, call: str) -> bool:
     """Whether a call is named like the opposite of a step, as `detach_ip_from` of `attach_ip_to`."""
-    step, call = (name.rpartition(".")[2] for name in (step, call))
     if call in {*removals_of(step), *ends_of(step)}:
         return True
+    (owner, _, step), (other_owner, _, call) = step.rpartition("."), call.rpartition(".")
     (verb, *about), (other, *its) = words_of(step) or [""], words_of(call) or [""]
+    if " " in step or (not about and owner != other_owner):  # a request, or `users.create` and `logs.delete`
+        return False
     is_opposite = other in {f"un{verb}", f"de{verb}"} or verb in _SWITCHES.get(other, ())
     is_opposite |= other in {*_REMOVALS.get(verb, ()), *_SWITCHES.get(verb, ())}
     return is_opposite and about[:1] == its[:1]

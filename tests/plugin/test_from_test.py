@@ -66,6 +66,35 @@ def test_learns_reads_alerts_and_the_field_of_an_undo(example: Any, files: Mappi
     assert "QwErTy" not in source
 
 
+def test_pairs_opposite_calls_and_takes_no_unexplained_call_for_an_alert(example: Any) -> None:
+    app = """
+        def bind(network, port):
+            network.attach_address_to_port(network.get_address("public").id, port.id)
+            try:
+                network.create_route("default")
+            except Exception:
+                try:
+                    network.detach_address_from_port(port)
+                except Exception:
+                    pass
+                network.update_quota("ports")
+                raise
+    """
+    test = """
+        from unittest.mock import Mock
+        from app import bind
+
+        def test_bind():
+            bind(Mock(), Mock())
+    """
+
+    source = explored_source(example({"app": app, "test_app": test}), "test_app.py::test_bind")
+
+    assert 'write("attach_address_to_port", undo="detach_address_from_port"' in source
+    assert 'write("update_quota", effect="convergent")' in source
+    assert "alert=True)" not in source
+
+
 def test_reuses_a_method_with_its_fixtures_marks_and_one_case(example: Any) -> None:
     test = r"""
         import pytest

@@ -5,7 +5,7 @@ from __future__ import annotations
 from sagaproof._checks.rules.trial import Kind
 from sagaproof._inference.recording import RecordedRequest
 from sagaproof._inference.snapshots import snapshot
-from sagaproof._inference.undos import new_ids, nouns_of, sent_values
+from sagaproof._inference.undos import new_ids, sent_values
 from sagaproof._inference.write_watcher import is_guessed_write, looks_like_read
 from sagaproof._intercept.function_calls import fails_like_a_client, source_behind
 from sagaproof._wire.aws import aws_operation
@@ -21,6 +21,7 @@ from sagaproof._words import (
     is_repeatable,
     is_undo,
     meaning_of_error,
+    nouns_of,
     removals_of,
     verb_of,
     words_of,

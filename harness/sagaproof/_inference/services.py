@@ -128,7 +128,7 @@ def _guess_other(call: RecordedRequest, service: ServiceGuess) -> None:
         service.reads.append(route)
     elif is_undo(route) and call.is_mocked:
         service.writes[route] = WriteGuess({}, "if this compensates a write, make it that write's undo=")
-    elif is_alert(route) or is_about_messages(route):
+    elif is_alert(f"{call.address} {route}") or is_about_messages(route):
         service.writes[route] = WriteGuess({"alert": True}, "called only after a failure, to escalate it")
     else:
         comment = "called only after a failure; make it the undo= of its write, or an alert with alert=True"

@@ -33,7 +33,7 @@ from sagaproof._inference.request_kinds import (
     why_repeatable,
 )
 from sagaproof._inference.snapshots import changes, text_of
-from sagaproof._inference.undos import nouns_of, targets_of
+from sagaproof._inference.undos import targets_of
 from sagaproof._model import history as model
 from sagaproof._model.event import Responded
 from sagaproof._model.fault import Application, Fault
@@ -46,7 +46,7 @@ from sagaproof._wire.declarations import ObservedService, Write
 from sagaproof._wire.endpoints import endpoints_of
 from sagaproof._wire.messages import header
 from sagaproof._wire.normalize import leaves
-from sagaproof._words import is_message
+from sagaproof._words import is_message, nouns_of
 
 
 class TrialBuilder:

@@ -25,8 +25,9 @@ from sagaproof._words import (
     is_undo,
     makes_final,
     may_hold_id,
+    nouns_of,
+    opposes,
     removals_of,
-    verb_of,
     words_of,
 )
 
@@ -135,7 +136,7 @@ def _links(
             yield _Link((False, shared_words, False, False, index), route, "id", Undo(own_route, None, ""))
         if index != reversed_at:
             continue
-        is_opposite = not method and own_route in {*removals_of(route), *ends_of(route)}
+        is_opposite = not method and opposes(route, own_route)
         if is_opposite or _removes_by_handle(call, write):
             # The result of a Mock often has no id to follow, but the names say enough.
             yield _Link((False, shared_words, False, True, index), route, None, Undo(own_route, None, ""))
@@ -212,7 +213,7 @@ def _reverses(
             if is_error_path and not is_removal and _overwrites(call, write):
                 return [key]
             continue
-        is_opposite = call.route in {*removals_of(write.route), *ends_of(write.route)}
+        is_opposite = opposes(write.route, call.route)
         if not (is_removal or is_opposite or (is_closing and ids & targets)) or is_undo(write.route):
             continue
         is_same_kind = nouns <= nouns_of(write.route)
@@ -296,12 +297,6 @@ def sent_values(call: RecordedRequest, route: str) -> list[tuple[str, str]]:
     parameters = Route.parse(route).match(call.request.target.method, call.path) or {}
     sent = [*parameters.items(), *leaves(call.data)]
     return [(path, value) for path, value in sent if not value.endswith(" object>")]
-
-
-def nouns_of(route: str) -> set[str]:
-    """Return the words of a route that say what it is about, in the singular."""
-    path = re.sub(r"^[A-Z]+ |\{\w+\}", "", route)
-    return {word.removesuffix("s") for word in words_of(path) if len(word) > 2 and not verb_of(word)}
 
 
 def guess_routine_undo(call: RecordedRequest, later: Sequence[RecordedRequest], write: WriteGuess) -> None:
