@@ -92,6 +92,9 @@ class ThreadAlarm:
         self._thread.join()
 
     def _run(self) -> None:
+        # Under a tracer, CPython 3.11 enters no function while another thread has an exception pending.
+        sys.settrace(None)
+        sys.setprofile(None)
         while not self._ended.wait(self._every_s):
             self._tick(None)
 
