@@ -177,8 +177,13 @@ def is_local_method(origin: Origin) -> bool:
 
     In a class that is named like a client, such a method may be a placeholder for one that does.
     """
-    real, owner = unwrapped(origin.real), origin.owner
-    if not isinstance(real, FunctionType) or not inspect.isclass(owner) or is_installed(module_name(real)):
+    real = unwrapped(origin.real)
+    owner: Any = origin.owner
+    if (
+        not isinstance(real, FunctionType)
+        or not inspect.isclass(origin.owner)
+        or is_installed(module_name(real))
+    ):
         return False
     return not _is_named_like_client(origin) and _is_self_contained(real, owner)
 
