@@ -188,12 +188,12 @@ def opposes(step: str, call: str) -> bool:
     if call in {*removals_of(step), *ends_of(step)}:
         return True
     (owner, _, step), (other_owner, _, call) = step.rpartition("."), call.rpartition(".")
-    (verb, *about), (other, *its) = words_of(step) or [""], words_of(call) or [""]
+    (verb, *about), (other, *its) = head_words(step) or [""], head_words(call) or [""]
     if " " in step or (not about and owner != other_owner):  # a request, or `users.create` and `logs.delete`
         return False
     is_opposite = other in {f"un{verb}", f"de{verb}"} or verb in _SWITCHES.get(other, ())
     is_opposite |= other in {*_REMOVALS.get(verb, ()), *_SWITCHES.get(verb, ())}
-    return is_opposite and about[:1] == its[:1]
+    return is_opposite and about == its
 
 
 def _with_other_verbs(name: str, others: dict[str, tuple[str, ...]]) -> Iterator[str]:

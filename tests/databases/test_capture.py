@@ -149,6 +149,28 @@ def test_a_table_that_the_saga_creates_is_watched(shop):
     assert changes(shop.target, saga) == [[("notes", "7", {"id": 7})]]
 
 
+@pytest.mark.parametrize("is_named", [True, False], ids=["named", "found"])
+def test_what_the_test_migrates_before_its_saga_is_watched(shop, is_named):
+    def execute(*statements):
+        with shop.transaction() as run:
+            for sql in statements:
+                run(sql)
+
+    def saga():
+        execute("UPDATE notes SET text = 'held'")
+
+    @explore(saga=saga, systems=[database(shop.target) if is_named else database()], faults=0)
+    def test():
+        execute(TAKE)
+        execute("DROP TABLE IF EXISTS notes", "CREATE TABLE notes (id INTEGER PRIMARY KEY)")
+        execute("ALTER TABLE notes ADD COLUMN text TEXT", "INSERT INTO notes VALUES (7, NULL)")
+        saga()
+
+    [commit] = explored(test, "").replayed.effects
+
+    assert [(one.table, one.after) for one in commit.changes] == [("notes", {"id": 7, "text": "held"})]
+
+
 def test_random_ids_and_times_do_not_make_runs_differ(shop):
     random = "hex(randomblob(8))" if shop.is_sqlite else "gen_random_uuid()::text"
 

@@ -374,6 +374,30 @@ def test_an_undo_for_a_part_of_an_object_leaves_the_other_part():
     assert [one.cause.mistake for one in campaign.occurrences] == ["missing-compensation"]
 
 
+def replace_key(iam, deleted):
+    key = iam.create_key(User="ann")["Key"]["KeyId"]
+    try:
+        iam.tag_keys(Resources=[key])
+        iam.get_policy()
+    except Exception:
+        iam.delete_key(User="ann", KeyId=deleted or key)
+        raise
+
+
+@pytest.mark.parametrize(("deleted", "is_undone"), [(None, True), ("old", False)])
+def test_an_id_deep_in_a_response_names_the_object(deleted, is_undone):
+    def test():
+        iam = mock.Mock(**{"create_key.return_value": {"Key": {"KeyId": "new"}}})
+        replace_key(iam, deleted)
+
+    iam = observed(
+        "iam", writes=[write("create_key", undo="delete_key"), write("tag_keys", undo="delete_key")]
+    )
+    found = {step for _, step in problems(test, replace_key, iam)}
+
+    assert ("iam.create_key" not in found, not found) == (is_undone, is_undone)
+
+
 # Undos on another service
 
 

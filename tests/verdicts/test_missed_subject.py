@@ -190,3 +190,26 @@ def test_the_block_pairs_an_undo_on_another_mock():
 
     assert 'undo="detach_port_from_server", undo_on="network"' in block_of(first)
     assert mistakes(run(test, saga, *pasted(first))) == set()
+
+
+class Commands:
+    @staticmethod
+    def call(name, *args):
+        raise NotImplementedError
+
+
+def test_a_test_with_a_problem_is_not_told_to_declare_wrappers_or_helpers():
+    def saga(cluster):
+        server = Commands.call("create_server", "web")
+        cluster.remember(server)
+        Commands.call("add_disk", server)
+
+    def test():
+        cloud, cluster = mock.Mock(), mock.Mock()
+        with mock.patch.object(Commands, "call", lambda name, *args: getattr(cloud, name)(*args)):
+            saga(cluster)
+
+    campaign = run(test, saga, observed("cloud", writes=[CREATE, write("add_disk")]))
+
+    assert mistakes(campaign) == {"missing-compensation"}
+    assert [note for note in campaign.notes if "systems=[" in note or "commands" in note.lower()] == []

@@ -150,3 +150,22 @@ def test_a_plan_that_only_a_named_class_reaches_replays():
     campaign = run(narrow_handler, swallow, "desk.hold.2=503,desk.release.1=503")
 
     assert mistakes(campaign) == {"silent-compensation-failure"}
+
+
+class DeskTimedOut(DeskError):
+    pass
+
+
+def test_beside_a_class_for_timeouts_a_general_one_is_no_timeout():
+    def saga(desk, _):
+        try:
+            desk.hold("north")
+        except DeskTimedOut:
+            desk.hold("north")
+        except DeskError as error:
+            if error.status == 429:
+                desk.hold("north")
+        except Exception:  # noqa: BLE001
+            desk.hold("north")
+
+    assert mistakes(run(saga, None, "desk.hold.1=lost")) == {"duplicate-write"}

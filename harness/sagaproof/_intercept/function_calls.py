@@ -12,7 +12,7 @@ from types import FrameType, FunctionType, SimpleNamespace
 from typing import Any, Final, NamedTuple
 
 from sagaproof._intercept.failures import Client, client_of
-from sagaproof._intercept.failures.assumed import error_of_class
+from sagaproof._intercept.failures.assumed import error_of_class, likely_classes
 from sagaproof._intercept.failures.class_choices import CLASS_CHOICES
 from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._intercept.failures.handlers import dependence_on, supply_mocked_classes
@@ -160,7 +160,7 @@ class FunctionCall(NamedTuple):
             return form
         occasion = (failed.target.host, failed.failure or failed.status)
         guess = dependence_on(form.error, self.caller)
-        kinds = [kind for kind in guess.passed if error_of_class(kind, failed) is not None]
+        kinds = likely_classes(guess.passed, failed)
         CLASS_CHOICES.offered |= dict.fromkeys((occasion, kind) for kind in kinds)
         error, own = form.error, guess
         if (kind := CLASS_CHOICES.chosen.get(occasion)) is not None:

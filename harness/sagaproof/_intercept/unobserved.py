@@ -126,9 +126,11 @@ class UnobservedCalls:
     """The calls of a campaign that none of its `services` has taken, in the order of their first use."""
 
     def __init__(self, services: Sequence[ObservedSystem], gate: Callable[[], Gate]) -> None:
-        self.calls: dict[Pointer, UnobservedCall] = {}
+        self._calls: dict[Pointer, UnobservedCall] = {}
         self.fakes: list[str] | None = None
         """The test's names for objects of its own classes. Their calls are seen only if it declares them."""
+        self.wrappers: set[Pointer] = set()
+        """The calls inside which an observed call was made. Declaring one would hide that call."""
         self._services = services
         self._gate = gate
         self._pointers: dict[Hashable, Pointer] = {}
@@ -149,6 +151,10 @@ class UnobservedCalls:
                 self.merge([UnobservedCall(pointer, effect, site, is_usual, follows_step, step)])
         return self._pointers[occasion]
 
+    def found(self) -> list[UnobservedCall]:
+        """Return the calls so far."""
+        return [call for pointer, call in self._calls.items() if pointer not in self.wrappers]
+
     def _step_named_in(self, fields: object) -> tuple[str, str] | None:
         for _, text in leaves(plain(fields)) if self._services else ():
             for service in self._services:
@@ -159,8 +165,8 @@ class UnobservedCalls:
     def merge(self, calls: list[UnobservedCall]) -> None:
         """Add calls, which may come from another process."""
         for call in calls:
-            known = self.calls.setdefault(call.pointer, call)
-            self.calls[call.pointer] = known._replace(
+            known = self._calls.setdefault(call.pointer, call)
+            self._calls[call.pointer] = known._replace(
                 effect=call.effect if call.may_write and not known.may_write else known.effect,
                 is_usual=known.is_usual or call.is_usual,
                 names_step=known.names_step or call.names_step,

@@ -421,7 +421,7 @@ class Environment:
             self._watchdog.real_waits,
             dict(self.databases.has_commits),
             frozenset(self._disproved),
-            list(dispatcher.unobserved.calls.values()),
+            dispatcher.unobserved.found(),
         )
 
     def merge_notes(self, notes: Notes) -> None:

@@ -191,7 +191,7 @@ class Runner:
 
     def unobserved_calls(self) -> list[UnobservedCall]:
         """Return the calls of the saga that no declaration covers."""
-        return list(self._env.dispatcher.unobserved.calls.values())
+        return self._env.dispatcher.unobserved.found()
 
     def handwritten_fakes(self) -> list[str]:
         """Return the test's names for the objects of its own classes."""

@@ -19,20 +19,27 @@ from sagaproof._wire.declarations import (
     observed,
     write,
 )
-from sagaproof._wire.messages import MOCK
+from sagaproof._wire.messages import MOCK, Effect
 from sagaproof._wire.suggestions import quoted
 from sagaproof._words import is_message
 
 _SEEN_UNDO: Final = "guess: this undo follows a failure"
 _MESSAGE: Final = "guess: a message cannot be undone"
-_NO_UNDO: Final = 'add undo= or effect="irreversible" if one applies'
+_NO_UNDO: Final = "add undo= or effect=, or delete the line if the call is local"
 _UNEXPLAINED: Final = "only after a failure: make it the undo= of its step, or add alert=True"
 
 
 class Draft:
-    """The observed services of a test, by name, while they are being completed."""
+    """The observed services of a test, by name, while they are being completed.
 
-    def __init__(self, services: Iterable[ObservedService], taken: Collection[str]) -> None:
+    Unless it `adds_guesses`, a further mock is left out if nothing shows that it stands for a client.
+    """
+
+    def __init__(
+        self, services: Iterable[ObservedService], taken: Collection[str], *, adds_guesses: bool
+    ) -> None:
+        self._adds_guesses = adds_guesses
+        self._left_out: dict[str, None] = {}
         self.services = {spec.name: replace(spec, lent=()) for spec in services}
         self._taken = {*taken, "tools"}
         self._comments: dict[tuple[str, Route], str] = {}
@@ -50,12 +57,18 @@ class Draft:
             self._correct(miss)
         rest = [call for call in unobserved if all(call is not miss.call for miss in found)]
         for call in sorted(rest, key=lambda call: not call.is_usual):
-            if call.may_write:
+            if call.may_write and self._is_only_a_guess(call):
+                self._left_out[str(call.pointer)] = None
+            elif call.may_write:
                 self._add_write(call)
             elif may_fail_saga(call):
                 self._add_read(call.pointer)
         self.is_changed |= self.services != before
         return self.services != before
+
+    def _is_only_a_guess(self, call: UnobservedCall) -> bool:
+        is_known = call.effect is Effect.WRITE or call.pointer.service or self._step_of(call) is not None
+        return not (is_known or self._adds_guesses)
 
     def _service_for(self, pointer: Pointer) -> ObservedService:
         """Return the service of a call, and add it if it is new."""
@@ -156,6 +169,8 @@ class Draft:
                     f"  # {comment}" if comment else ""
                 )
             yield "]),"
+        if self._left_out:
+            yield f"# left out, because they may be local: {', '.join(self._left_out)}"
 
 
 def _service_arguments(spec: ObservedService) -> Iterator[str]:

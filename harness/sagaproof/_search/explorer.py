@@ -498,17 +498,21 @@ def explore(
         )
         campaign = explorer.explore()
         seen = Seen(explorer.called, runner.unobserved_calls(), runner.handwritten_fakes())
-    if _may_lack_declarations(subject, campaign) and (
-        block := completed_declarations(subject, settings, seen)
-    ):
-        # The block says more than the gaps for single calls, of which only the name stays.
-        campaign.notices[:] = [
-            one._replace(text="") if one.subject == MOCK_GAP else one for one in campaign.notices
-        ]
-        Collector(campaign).note(
-            f"some calls are not declared. Check this, and pass it to @explore:\n{block}"
+    if _may_lack_declarations(subject, campaign):
+        _suggest(
+            campaign, completed_declarations(subject, settings, seen, has_problems=bool(campaign.findings))
         )
     return campaign
+
+
+def _suggest(campaign: Campaign, declarations: str) -> None:
+    """Add the completed declarations. They say more than the gaps for single calls, which lose their text."""
+    if declarations:
+        notices = campaign.notices
+        notices[:] = [one._replace(text="") if one.subject == MOCK_GAP else one for one in notices]
+        Collector(campaign).note(
+            f"some calls are not declared. Check this, and pass it to @explore:\n{declarations}"
+        )
 
 
 def _may_lack_declarations(subject: Subject, campaign: Campaign) -> bool:

@@ -81,12 +81,17 @@ def likeness_as_undo(call: UnobservedCall, service: str, write: Write) -> Likene
     route, step = call.pointer.route, str(write.route)
     name = route.rpartition(".")[2]
     has_its_id = call.names_step == (service, step) or route.startswith(f"{step}.")
-    shared, is_opposite = len(nouns_of(step) & nouns_of(route)), opposes(step, route)
+    shared, is_opposite = len(_subject_of(step) & _subject_of(route)), opposes(step, route)
     is_named = is_opposite or (is_undo(name) and (has_its_id or bool(shared)))
     # `drop_table` after a failure is probably meant for `create_table`, and `send_table` is not.
     if is_named or (shared and not call.is_usual and not is_message(name)):
         return Likeness(is_named, is_opposite, shared, has_its_id)
     return Likeness()
+
+
+def _subject_of(route: str) -> set[str]:
+    """Return what a route is about: `container` for both `api.create_container` and `containers.create`."""
+    return next(filter(None, map(nouns_of, reversed(route.split(".")[-2:]))), set())
 
 
 def may_fail_saga(call: UnobservedCall) -> bool:

@@ -32,11 +32,11 @@ class Seen(NamedTuple):
     fakes: Collection[str] = ()
 
 
-def completed_declarations(subject: Subject, settings: Settings, seen: Seen) -> str:
+def completed_declarations(subject: Subject, settings: Settings, seen: Seen, *, has_problems: bool) -> str:
     """Return the `systems=` that declares every write of a saga, or nothing if the test has them all."""
     services = [one.spec for one in subject.systems.values() if isinstance(one, ObservedSystem)]
     others = {name: one for name, one in subject.systems.items() if not isinstance(one, ObservedSystem)}
-    draft = Draft(services, others)
+    draft = Draft(services, others, adds_guesses=not has_problems)
     reached = {operation.partition(".")[0] for operation in seen.called}
     fakes = () if any(spec.is_object and spec.name in reached for spec in services) else seen.fakes
     for name in fakes:

@@ -21,7 +21,7 @@ from sagaproof._wire.endpoints import REF, Endpoint
 from sagaproof._wire.messages import Response
 from sagaproof._wire.normalize import is_opaque, leaves, plain
 from sagaproof._wire.request_terms import LIKE_AN_ID, Terms, simplest, without_amounts
-from sagaproof._words import is_money_field, nouns_of
+from sagaproof._words import is_id_of_result, is_money_field, nouns_of
 from sagaproof._world.delivery import Undone
 
 NOTHING_LEFT: Final = "<nothing>"
@@ -98,10 +98,32 @@ class ObservedStep:
         ids = (text for text in map(str, values) if not is_opaque(text))
         return not (returned - words_of(self.fields)).isdisjoint(ids)
 
+    @cached
+    def _returned(self) -> list[tuple[str, str]]:
+        """The name and the text of each field of its response, at any depth."""
+        found = () if self.response is None else leaves(plain(self.response.decoded()))
+        return [(path.rpartition(".")[2], text) for path, text in found if not is_opaque(text)]
+
+    @cached
+    def _known(self) -> frozenset[str]:
+        return words_of([self.fields, self.ref, [text for _, text in self._returned]])
+
+    def has_returned_other_id(self, undo: Terms) -> bool:
+        """Whether an undo has `KeyId="old"`, although the response to this step has `KeyId="new"`."""
+        names = {name for name, _ in self._returned if is_id_of_result(name)}
+        own = [text for path, text in undo.names.items() if path in names and not is_opaque(text)]
+        return any(not mentions(self._known, text) for text in own)
+
+    def is_changed_by(self, later: ObservedStep) -> bool:
+        """Whether a later step has the id or the object that this one has returned."""
+        ids = [self.ref, *(text for name, text in self._returned if is_id_of_result(name))]
+        own, its = words_of(self.fields), words_of(later.fields)
+        has_id = any(mentions(its, one) and (one == self.ref or not mentions(own, one)) for one in ids)
+        return has_id or any(map(self.has_returned, later.handles))
+
     def is_removed_by(self, undo: Terms) -> bool:
         """Whether an undo names only its object. `release(order, "seat")` is for a part of the order."""
-        known = words_of([self.fields, self.ref])
-        return all(mentions(known, text) for text in undo.texts)
+        return all(mentions(self._known, text) for text in undo.texts)
 
     def has_returned(self, value: object) -> bool:
         """Whether a method has returned this very object."""
@@ -372,13 +394,13 @@ class UndoMatcher:
             ):
                 continue
             has_its_name = mentions(words, next(iter(other.terms.texts), None))
-            if has_its_name or mentions(words, other.ref) or any(map(other.has_returned, step.handles)):
+            if has_its_name or other.is_changed_by(step):
                 ranked.append((has_its_name, other))
         return max(ranked, key=lambda pair: pair[0], default=(False, None))[1]
 
     def _may_be_meant(self, step: ObservedStep, undo: Endpoint, terms: Terms, reference: Reference) -> bool:
         """Whether an undo that has no id of a step may be meant for this one."""
-        if terms.contradicts(step.terms):
+        if terms.contradicts(step.terms) or step.has_returned_other_id(terms):
             return False
         if terms.shared_names(step.terms):
             return True

@@ -140,6 +140,9 @@ class Backend(ABC):
     def end_set_up(self) -> None:  # noqa: B027  # optional
         """Note that a set-up has run, which may have replaced the whole database."""
 
+    def notice_migrations(self) -> None:  # noqa: B027  # optional
+        """Take in the tables and columns that the body of the test has added before its saga."""
+
     def uninstall(self) -> None:  # noqa: B027  # optional
         """Remove whatever stays in the database between runs."""
 

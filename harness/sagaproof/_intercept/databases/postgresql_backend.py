@@ -103,6 +103,7 @@ class PostgresqlBackend(Backend):
             if self.has_triggers:
                 self._prepare()
                 self._sequences = _sequences(self._link)
+                self._tables_at_start = self._link.value(_TABLES)
         except BaseException:
             self._link.close()
             raise
@@ -162,6 +163,12 @@ class PostgresqlBackend(Backend):
         self.names = {oid: name for oid, name, *_ in tables}
         self._quoted = {name: text for _, name, text, *_ in tables}
         return self._schema
+
+    def notice_migrations(self) -> None:
+        """Add the triggers of new tables. Inside a transaction of the test, `install_through` does."""
+        if self.has_triggers and self._link.value(_TABLES) != self._tables_at_start:
+            with self._unlocked():
+                self.watch_new_tables(self._link)
 
     def watch_new_tables(self, link: Link) -> None:
         """Note that a statement on this link has changed the schema."""

@@ -143,6 +143,8 @@ class Databases:
     @contextmanager
     def watching(self) -> Iterator[None]:
         """Enclose all processes of a saga. After a fault-free run, the declarations are checked."""
+        for _, backend in self._backends():
+            backend.notice_migrations()
         self._is_watching, self.is_used = bool(self.all), False
         self._django.leave_hooks_to_test()
         try:

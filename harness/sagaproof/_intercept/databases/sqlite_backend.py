@@ -164,6 +164,15 @@ class SqliteBackend(Backend):
         """Read the schema again when it is needed, since a file may have been copied over the database."""
         self.forget_schema()
 
+    def notice_migrations(self) -> None:
+        """Read the schema again if it has changed."""
+        with suppress(sqlite3.Error):  # the database is locked, or its connection is closed
+            if (
+                self._catalogue is not None
+                and self._with_connection(_read).entries != self._catalogue.entries
+            ):
+                self.forget_schema()
+
     def table(self, connection: sqlite3.Connection, name: str) -> SqliteTable:
         """Describe a table."""
         columns, key = self.schema(connection)[name]

@@ -50,6 +50,14 @@ def fitting_errors(
     return [library.error(failed) for library in libraries if library is not None]
 
 
+def likely_classes(kinds: Iterable[type[Exception]], failed: FailedCall) -> list[type[Exception]]:
+    """Return the classes that fit a failure. Beside `TimedOut`, a general one does not fit a timeout."""
+    fitting = [kind for kind in kinds if error_of_class(kind, failed) is not None]
+    if failed.failure is None:
+        return fitting
+    return [kind for kind in fitting if _meaning(kind) != "general" or library_of(kind.__module__)] or fitting
+
+
 def error_of_class(kind: type[Exception], failed: FailedCall) -> Exception | None:
     """Return the exception of a class for a failure, or None if the class stands for other failures."""
     if (library := library_of(kind.__module__)) is not None:

@@ -38,8 +38,8 @@ class Observer(Protocol):
 
 observers: Final[list[Observer]] = []
 
-on_unobserved: Final[list[Callable[[Target, Origin, object, FunctionCall], None]]] = []
-"""These are told of each call of a Mock or of a `Replacement` that no service takes."""
+on_unobserved: Final[list[Callable[[Target, Origin, object, FunctionCall], Any]]] = []
+"""During a saga, what makes each call of a Mock or of a `Replacement` that no service takes."""
 
 
 @contextmanager
@@ -118,9 +118,7 @@ def _offer(origin: Origin, call: FunctionCall, called: object) -> Any:
     )
     handler = handler_for(target, is_mock=True)
     if handler is None:
-        for listener in on_unobserved:
-            listener(target, origin, called, call)
-        return call.make()
+        return on_unobserved[0](target, origin, called, call) if on_unobserved else call.make()
     call = call._replace(origin=origin, http=http)
     if http is not None or package_of(origin.nearest) == "aiohttp":
         call = call._replace(settings=settings_of(mock, origin.owner, call.args, call.caller))
