@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import shutil
 import sys
 from contextlib import ExitStack, suppress
 from types import SimpleNamespace
@@ -259,6 +260,39 @@ def test_an_object_of_the_application_may_have_patched_methods():
 
     assert problems(test, Manager.launch, service) == {("missing-compensation", "manager._create")}
     assert 'observed("manager", writes=[\n            write("_create")' in draft.notes[-1]
+
+
+def test_functions_in_variables_are_one_service():
+    def saga(reserve, release, pay):
+        held = reserve("lamp")
+        try:
+            pay(5)
+        except Exception:
+            with suppress(Exception):
+                release(held)
+            raise
+
+    def test():
+        reserve, release, pay = mock.Mock(return_value="r_1"), mock.Mock(), mock.Mock()
+        saga(reserve, release, pay)
+
+    shop = observed("reserve", writes=[write("reserve", undo="release"), write("pay")])
+
+    assert problems(test, saga, shop) == {("silent-compensation-failure", "reserve.reserve")}
+
+
+def test_a_patched_function_of_the_standard_library_can_be_a_write():
+    def saga():
+        shutil.copytree("a", "b")
+        shutil.move("c", "d")
+
+    def test():
+        with mock.patch("shutil.copytree"), mock.patch("shutil.move"):
+            saga()
+
+    files = observed("shutil", writes=[write("copytree", undo="rmtree"), write("move")])
+
+    assert problems(test, saga, files) == {("missing-compensation", "shutil.copytree")}
 
 
 @pytest.mark.parametrize("read", ["get_server", "wait_for_server"])

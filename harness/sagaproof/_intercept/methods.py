@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from functools import partial
-from types import FunctionType, SimpleNamespace
+from types import FunctionType
 from typing import Any, Final, Protocol
 from unittest import mock
 
@@ -20,7 +20,7 @@ from sagaproof._intercept.mocks.calls import observers
 from sagaproof._intercept.mocks.effects import effect_of_call, is_accessor
 from sagaproof._intercept.mocks.origins import CALL, Origin, ancestry, known_origin
 from sagaproof._intercept.mocks.patches import on_change, real_behind
-from sagaproof._intercept.object_names import TestScope, is_users_object
+from sagaproof._intercept.object_names import TestScope, Variables, is_users_object
 from sagaproof._intercept.secret_arguments import with_secret_arguments
 from sagaproof._intercept.unobserved import Pointer, UnobservedCalls
 from sagaproof._model.field_paths import read_path
@@ -110,8 +110,9 @@ class _Service:
             return None
         self._system.has_target = True
         # `observed("shop.charge", writes=[write("charge", undo="refund")])` declares functions of `shop`.
-        if callable(place.value) and name.rpartition(".")[2] in self._routes:
-            is_same = type(place.holder) is SimpleNamespace and place.holder == self._owner
+        last = name.rpartition(".")[2]
+        if callable(place.value) and last in self._routes:
+            is_same = type(self._owner) is Variables and vars(self._owner).get(last) is place.value
             return self._owner if is_same else place.holder
         return place.value
 
@@ -134,7 +135,8 @@ class _Service:
         if not self._system.spec.is_named_object:
             return False
         members = (getattr(holder, attribute) for _, holder, attribute in self._places)
-        return inspect.ismodule(owner) or any(is_mock(one) or real_behind(one) for one in members)
+        is_namespace = inspect.ismodule(owner) or type(owner) is Variables
+        return is_namespace or any(is_mock(one) or real_behind(one) for one in members)
 
     def _may_be_on_result(self, route: str) -> bool:
         """Whether a route such as `create_server.add_disk` goes through a method of the object."""

@@ -26,6 +26,10 @@ class Place(NamedTuple):
     value: object
 
 
+class Variables(SimpleNamespace):
+    """The variables of a test or of its module, as the holder of one of them."""
+
+
 class TestScope:
     """The variables of a test function while it runs. Without a `body` there are none."""
 
@@ -63,18 +67,16 @@ class TestScope:
     def resolve(self, name: str, *, may_import: bool = False) -> Place | None:
         """Return what a name means now: a variable of the test, or a target of `mock.patch`."""
         steps = name.split(".")
-        if may_import:
+        if (variable := _in_namespace(self.variables(), steps)) is not None:
+            return variable
+        if may_import and steps[0] not in self._globals:
             with suppress(ImportError, AttributeError, ValueError):
                 pkgutil.resolve_name(name)
         modules = (
             _followed(None, sys.modules.get(".".join(steps[:length]), _MISSING), steps[length:])
             for length in range(len(steps), 0, -1)
         )
-        return (
-            _in_namespace(self.variables(), steps)
-            or next(filter(None, modules), None)
-            or _in_namespace(self._globals, steps)
-        )
+        return next(filter(None, modules), None) or _in_namespace(self._globals, steps)
 
     def objects(self) -> Iterator[tuple[str, object]]:
         """Yield the variables with their names, and then the attributes of the user's objects among them."""
@@ -122,8 +124,7 @@ def is_users_object(value: object) -> bool:
 
 
 def _in_namespace(names: Mapping[str, object], steps: list[str]) -> Place | None:
-    value = names.get(steps[0], _MISSING)
-    return _followed(SimpleNamespace(**{steps[0]: value}), value, steps[1:])
+    return _followed(Variables(**names), names[steps[0]], steps[1:]) if steps[0] in names else None
 
 
 def _followed(holder: object, value: object, steps: list[str]) -> Place | None:

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from itertools import product
 from typing import Final, NamedTuple
 
 from sagaproof._intercept.unobserved import UnobservedCall
 from sagaproof._model.plan import EMPTY, Injection, Plan
+from sagaproof._sandbox import real_time
 from sagaproof._search.draft import Draft
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject, runner_of
@@ -21,6 +23,9 @@ _ROUNDS: Final = 3
 """The first finds the steps, the second their undos, and the third the calls that follow those."""
 
 _CALLS_MAX: Final = 30
+_SECONDS_MAX: Final = 15.0
+"""The real time for the faults of one round. The declarations are only advice, so they may be incomplete."""
+
 _FAULTS: Final = ("422", "503")
 
 
@@ -71,11 +76,13 @@ def _try_draft(
             with suppress(SagaproofError):  # such as the error for an undeclared write
                 points = [call.first.point for call in runner.run(script, EMPTY).calls]
                 called.update(point.operation for point in points)
-            for point in points[:_CALLS_MAX]:
-                for fault in _FAULTS:
-                    with suppress(SagaproofError):
-                        history = runner.run(script, Plan.of(Injection(point, fault)))
-                        called.update(call.operation.full for call in history.calls)
+            deadline = real_time.monotonic() + _SECONDS_MAX
+            for point, fault in product(points[:_CALLS_MAX], _FAULTS):
+                if real_time.monotonic() > deadline:
+                    break
+                with suppress(SagaproofError):
+                    history = runner.run(script, Plan.of(Injection(point, fault)))
+                    called.update(call.operation.full for call in history.calls)
             return Seen(called, runner.unobserved_calls())
     except Exception:  # noqa: BLE001  # the test may depend on the world of its own campaign
         return None

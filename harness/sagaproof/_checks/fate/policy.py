@@ -89,7 +89,9 @@ class Suspicion(Caveat):
         """The warning as a sentence."""
         if self.kind == "duplicate":
             return f"a retry can apply {self.operation} twice, but nothing shows that it creates anything"
-        return f"a failure of {self.operation} is mishandled if it has the assumed form"
+        return (
+            f"a failure of {self.operation} is mishandled with some of the errors that its mock may stand for"
+        )
 
     def __eq__(self, other: object) -> bool:
         """It does not replace another warning about its operation."""
