@@ -307,6 +307,33 @@ def test_a_read_of_the_mock_fails_without_being_declared(read):
     }
 
 
+def test_a_variable_may_be_named_aws():
+    def test():
+        aws = mock.Mock()
+        forgetful(aws)
+
+    draft = explored(test, saga=forgetful, systems=[], level="basic")
+
+    assert problems(test, forgetful, observed("aws", writes=WRITES)) == {
+        ("missing-compensation", "aws.create_server")
+    }
+    assert 'observed("aws", writes=[\n            write("create_server")' in draft.notes[-1]
+    assert observed("aws", writes=[write("s3.PutObject")]).is_aws
+
+
+def test_a_clean_up_that_stops_at_its_first_failure_is_found_with_its_set_up():
+    def saga(cloud):
+        server, key = cloud.create_server("web"), cloud.create_key("web")
+        cloud.delete_key(key.id)
+        cloud.delete_server(server.id)
+
+    test, target = in_variable(saga)
+    cloud = observed(target, writes=[WRITES[0], write("create_key", undo="delete_key")])
+    campaign = explored(test, "cloud.delete_key.1=503", saga=saga, systems=[cloud], level="basic")
+
+    assert [one.cause.mistake for one in campaign.occurrences] == ["rollback-stops"]
+
+
 def test_a_host_keeps_its_meaning():
     assert observed("shop.test", writes=[write("POST /charges")]).is_http
     assert observed("shop.test").is_http

@@ -146,3 +146,47 @@ def test_other_output_is_not_called_a_printed_failure(report):
     (problem,) = run(report).occurrences
 
     assert problem.cause.conduct.printed_by is None
+
+
+def test_a_printed_failure_of_a_step_is_described_in_the_same_way():
+    def saga(desk):
+        try:
+            desk.hold("north")
+        except Exception as error:  # noqa: BLE001
+            print("no room:", error)  # noqa: T201
+
+    def test():
+        desk = mock.Mock()
+        saga(desk)
+
+    output = observed("builtins.print", writes=[write("print", alert=True)])
+    before, after = (
+        explored(test, "desk.hold.1=503", saga=saga, systems=[DESK, *more], level="basic")
+        for more in ([], [output])
+    )
+
+    assert [(one.cause.mistake, one.cause.conduct.printed_by) for one in before.occurrences] == [
+        ("ignored-failure", "builtins.print")
+    ]
+    assert (after.errors, after.findings) == ([], [])
+
+
+@pytest.mark.parametrize(
+    ("plan", "expected"), [("user.ban.1=cancel", set()), ("chat.send.1=503", {"false-failure"})]
+)
+def test_a_saga_that_is_cancelled_during_its_last_alert_may_raise(plan, expected):
+    async def saga(user, chat):
+        user.ban()
+        await chat.send("banned")
+
+    async def test():
+        user, chat = mock.Mock(), mock.AsyncMock()
+        await saga(user, chat)
+
+    systems = [
+        observed("user", writes=[write("ban", effect="irreversible")]),
+        observed("chat", writes=[write("send", alert=True)]),
+    ]
+    campaign = explored(test, plan, saga=saga, systems=systems, level="basic")
+
+    assert (campaign.errors, {one.cause.mistake for one in campaign.occurrences}) == ([], expected)

@@ -14,7 +14,7 @@ from sagaproof._intercept.mocks.patches import Replacement, patched_at
 from sagaproof._intercept.object_names import TestScope
 from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._sandbox.call_sites import caller_site
-from sagaproof._wire.declarations import Route
+from sagaproof._wire.declarations import ObjectName, Route
 from sagaproof._wire.hosts import Found
 from sagaproof._wire.messages import MOCK, Effect, Target
 from sagaproof._wire.normalize import is_mock, leaves, plain
@@ -100,7 +100,7 @@ def _by_variable(called: object, scope: TestScope) -> Pointer | None:
     # With the variables `cloud` and `server`, the result of `cloud.create_server()` belongs to `cloud`.
     on_result = [one for one in names if is_on_result(one[1])]
     name, steps = (on_result or [one for one in names if one[1]] or names)[0]
-    return Pointer(name, Origin(name, steps).path if steps else name.rpartition(".")[2])
+    return Pointer(ObjectName(name), Origin(name, steps).path if steps else name.rpartition(".")[2])
 
 
 def _by_patch(called: object, origin: Origin) -> Pointer | None:

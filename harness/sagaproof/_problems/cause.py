@@ -31,6 +31,8 @@ from sagaproof._words import is_money_field
 
 _NEEDS_MEMORY: Final = frozenset({Mistake.INCOMPLETE_ESCALATION, Mistake.AGENT_MISINFORMED})
 
+_UNREPORTED: Final = frozenset({Mistake.SILENT_COMPENSATION_FAILURE, Mistake.IGNORED_FAILURE})
+
 _DUPLICATE_BY: Final[dict[Repeat | None, Mistake]] = {
     Repeat.AGENT: Mistake.REPEATED_TOOL_CALL,
     Repeat.LOST_RESULT: Mistake.REPEATED_TOOL_CALL,
@@ -74,7 +76,7 @@ class Conduct(NamedTuple):
         replaced_by: A later operation that may be meant to replace the step.
         undeclared_fallbacks: The entries of `fallbacks=` that would make its other steps count as one.
         haste: What the rollback did not wait for.
-        printed_by: If it has only printed the failure of the compensation, the dotted name of the function
+        printed_by: If it has only printed the failure of the call, the dotted name of the function
             that prints, which is empty if it is not known.
     """
 
@@ -197,7 +199,7 @@ class Causes:
             has_parts=has_repeated_write(history.twin or history) or bool(fallbacks_of(history).taken),
             shares_key=self._undo_with_shared_key(forward),
             haste=haste_behind(history, mistake, call),
-            printed_by=self._printer_of(call) if mistake == Mistake.SILENT_COMPENSATION_FAILURE else None,
+            printed_by=self._printer_of(call) if mistake in _UNREPORTED else None,
         )
         unless, has_amount = tuple(map(str, unless)), names_money(forward.first.args)
         # Baselines name a call by its address, which for the restore on a mock is `undo_set_status`.
@@ -230,9 +232,11 @@ class Causes:
         used, usual = _key_counts(self._history), _key_counts(self._history.twin or self._history)
         return frozenset(name for name, count in used.items() if count > max(usual[name], 1))
 
-    def _printer_of(self, undo: Call) -> str | None:
-        effect = next((fate.effect for fate in self._fates.left if fate.cause is undo), None)
-        remarks = remarks_about(self._history, undo, effect)
+    def _printer_of(self, call: Call) -> str | None:
+        if call.ok:
+            return None
+        effect = next((fate.effect for fate in self._fates.left if fate.cause is call), None)
+        remarks = remarks_about(self._history, call, effect)
         return next((str(remark.args["by"]) for remark in remarks if remark.level == PRINTED), None)
 
     def _is_of_fallback(self, call: Call) -> bool:

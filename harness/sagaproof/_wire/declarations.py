@@ -222,8 +222,10 @@ class ObservedService:
 
     @property
     def is_aws(self) -> bool:
-        """Whether the service is AWS, as boto3 calls it."""
-        return isinstance(self.target, str) and self.target == AWS
+        """Whether the service is AWS, as boto3 calls it. With routes like `create_role`, it is a variable."""
+        if type(self.target) is not str or self.target != AWS:
+            return False
+        return not self.own_routes or any(route.method or "." in route.path for route in self.own_routes)
 
     @property
     def is_mail(self) -> bool:
@@ -510,7 +512,8 @@ def _check(spec: ObservedService) -> None:
             raise UsageError(
                 f"mail has no route {str(route)!r}",
                 where=where,
-                advice='Its only route is "send": write("send", effect="irreversible").',
+                advice='Its only route is "send": write("send", effect="irreversible"). For a mock in a '
+                "variable of that name, rename the variable.",
             )
         if bool(route.method) != spec.is_http:
             example = "POST /charges" if spec.is_http else "s3.PutObject" if spec.is_aws else "charge"

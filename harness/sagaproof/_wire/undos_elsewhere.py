@@ -51,7 +51,10 @@ def _lend(server: ObservedSystem, owner: ObservedSystem, write: Write) -> Write:
     routes = list(_plain_undos(write))
     for route in routes:
         if route in server.spec.own_routes and (route, owner.name) not in server.spec.lent:
-            advice = f"A call belongs to one service. Remove {str(route)!r} from the other declaration."
+            advice = (
+                "A call undoes the steps of one service only. If this write goes away with an object of the "
+                'other, declare it with effect="convergent" and no undo.'
+            )
             raise _error(owner, write, f"{server.name!r}, where {str(route)!r} is declared already", advice)
     lent = dict.fromkeys([*server.spec.lent, *((route, owner.name) for route in routes)])
     server.declare(replace(server.spec, lent=tuple(lent)))

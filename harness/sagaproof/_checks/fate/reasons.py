@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from sagaproof._checks.analysis import cancellation
 from sagaproof._checks.analysis.agent_steps import is_after_the_end
 from sagaproof._checks.analysis.committed_rows import is_only_notifying
 from sagaproof._checks.analysis.compensations import (
@@ -252,7 +253,7 @@ def _failed_since(history: History) -> int:
     return min(returned_at, history.script_ended_at)
 
 
-def _no_way_back(history: History, effect: Effect) -> Why | None:  # noqa: PLR0911  # a list of cases
+def _no_way_back(history: History, effect: Effect) -> Why | None:  # a list of cases
     """Explain a known effect that the saga must not compensate, or cannot."""
     failed, pivots = _failed_calls(history), list(pivot_calls(history))
     # While a pivot or a commit may have been applied, compensating could undo half of a finished saga.
@@ -279,11 +280,20 @@ def _no_way_back(history: History, effect: Effect) -> Why | None:  # noqa: PLR09
         # A loop may go on after a failure, so one that came before the effect explains it as well.
         cause = next((failure for failure in failed if failed_at(failure) > call.started), failed[-1])
         return Why(Reason.NO_WAY_BACK, cause, failed_at(cause))
+    return _without_failed_step(history, call, passed_pivot or call)
+
+
+def _without_failed_step(history: History, call: Call, cause: Call) -> Why | None:
+    """Explain why a saga in which no step has failed did not complete after a call."""
     if (interruption := interrupted_at(history)) is not None:
-        return Why(Reason.INTERRUPTED, passed_pivot or call, interruption)
+        return Why(Reason.INTERRUPTED, cause, interruption)
+    # A failed alert is no reason to fail, but a saga that is cancelled while it awaits one has no choice.
+    last = history.calls[-1]
+    if not last.ok and [error.type for error in history.ending.errors[:1]] == [cancellation.ERROR]:
+        return Why(Reason.NO_WAY_BACK, last, last.started)
     if crash_after(history, call.started) is not None:
         return None  # `why_step_remains` attributes it to the crash
-    return Why(Reason.NOTHING_FAILED, passed_pivot or call, call.started)
+    return Why(Reason.NOTHING_FAILED, cause, call.started)
 
 
 def _unrecorded(history: History, step: Call) -> Why | None:
