@@ -1,26 +1,23 @@
-"""Complete the declarations of a test with the calls that went unobserved, and print them as source code."""
+"""Complete the declarations of a test with the calls that went unobserved."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 
 from sagaproof._intercept.unobserved import Pointer, UnobservedCall
-from sagaproof._model.operation import EffectClass
+from sagaproof._search.draft_source import service_lines
 from sagaproof._search.missed_calls import Miss, likeness_as_undo, may_fail_saga, misses, steps_without_undo
-from sagaproof._wire.declaration_source import Source
 from sagaproof._wire.declarations import (
     ObjectName,
     ObservedService,
     Route,
     Write,
-    default_name,
     observed,
     write,
 )
 from sagaproof._wire.messages import MOCK, Effect
-from sagaproof._wire.suggestions import quoted
 from sagaproof._words import is_message
 
 _SEEN_UNDO: Final = "guess: this undo follows a failure"
@@ -149,87 +146,11 @@ class Draft:
         best = max(steps, key=lambda step: likeness_as_undo(call, *step), default=None)
         return best if best is not None and any(likeness_as_undo(call, *best)) else None
 
-    # Source code
-
     def lines(self) -> Iterator[str]:
         """Yield the entries of `systems=`."""
         for spec in self.services.values():
-            if not spec.writes and not spec.reads and spec.source is None:
-                continue
-            if not spec.writes and not spec.reads and not spec.is_http:
-                continue  # its writes have moved to another service
-            head = ", ".join(_service_arguments(spec))
-            if not spec.writes:
-                yield f"observed({head}),"
-                continue
-            yield f"observed({head}, writes=["
-            for one in spec.writes:
-                comment = self._comments.get((spec.name, one.route))
-                yield f"    write({', '.join(_write_arguments(one))})," + (
-                    f"  # {comment}" if comment else ""
-                )
-            yield "]),"
+            # An object without routes was only watched, or its writes have moved to another service.
+            if spec.writes or spec.reads or (spec.is_http and spec.source is not None):
+                yield from service_lines(spec, self._comments)
         if self._left_out:
             yield f"# left out, because they may be local: {', '.join(self._left_out)}"
-
-
-def _service_arguments(spec: ObservedService) -> Iterator[str]:
-    yield _target_of(spec)
-    yield from _keywords(
-        spec.source,
-        name=None if spec.name == default_name(spec) else spec.name,
-        reads=[str(route) for route in spec.reads] or None,
-        key=spec.key,
-        canned=spec.canned or None,
-        app=spec.app,
-        errors=spec.errors,
-    )
-
-
-def _target_of(spec: ObservedService) -> str:
-    if spec.fixture is not None:
-        return f"fixture={quoted(spec.fixture)}"
-    return _expression(spec.target, spec.source, "")
-
-
-def _write_arguments(one: Write) -> Iterator[str]:
-    yield quoted(str(one.route))
-    undos = [str(route) for route in one.undos]
-    is_usual_class = one.alert or one.effect is EffectClass.COMPENSABLE
-    yield from _keywords(one.source, undo=undos[0] if len(undos) == 1 else undos or None)
-    if one.undo_on is not None:
-        yield f"undo_on={_server_of(one, one.undo_on)}"
-    yield from _keywords(
-        one.source,
-        ref=one.ref,
-        by=one.by,
-        effect=None if is_usual_class else one.effect.name.lower(),
-        idempotent=one.upsert,
-        alert=one.alert or None,
-        key=one.key,
-        name=one.name,
-        replaces=one.replaces and str(one.replaces),
-    )
-
-
-def _server_of(one: Write, server: ObservedService) -> str:
-    """Return the value of `undo_on=`: as the test has it, or else the target of that service."""
-    written = one.source and one.source.argument("undo_on")
-    return written or (quoted(server.fixture) if server.fixture else _target_of(server))
-
-
-def _keywords(source: Source | None, **values: Any) -> Iterator[str]:
-    return (
-        f"{name}={_expression(value, source, name)}" for name, value in values.items() if value is not None
-    )
-
-
-def _expression(value: object, source: Source | None, keyword: str) -> str:
-    """Return a literal, or else the argument as the test has it."""
-    if type(value) in {str, ObjectName}:
-        return quoted(str(value))
-    if type(value) is list:
-        return f"[{', '.join(map(quoted, value))}]"
-    if type(value) is bool:
-        return repr(value)
-    return (source and source.argument(keyword)) or "..."

@@ -50,7 +50,7 @@ from sagaproof._search.settings import Settings
 from sagaproof._search.stages import stages_of, stopped_note
 from sagaproof._search.subject import Subject, code_of, runner_of
 from sagaproof._search.survey import Seen, completed_declarations
-from sagaproof.errors import SagaproofError
+from sagaproof.errors import SagaproofError, UsageError
 
 _PROGRESS_RUNS: Final = 50
 
@@ -499,9 +499,9 @@ def explore(
         campaign = explorer.explore()
         seen = Seen(explorer.called, runner.unobserved_calls(), runner.handwritten_fakes())
     if _may_lack_declarations(subject, campaign):
-        _suggest(
-            campaign, completed_declarations(subject, settings, seen, has_problems=bool(campaign.findings))
-        )
+        has_problems = bool(campaign.findings)
+        with suppress(UsageError):  # a call that cannot be declared must not cost the results
+            _suggest(campaign, completed_declarations(subject, settings, seen, has_problems=has_problems))
     return campaign
 
 

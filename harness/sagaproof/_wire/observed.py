@@ -29,6 +29,7 @@ from sagaproof._wire.endpoints import (
 from sagaproof._wire.messages import MOCK, Failure, Request, Response, Target, header
 from sagaproof._wire.normalize import Normalizer, leaves, plain
 from sagaproof._wire.observed_fields import OBJECTS, KnownFields
+from sagaproof._wire.observed_step import ObservedStep
 from sagaproof._wire.observed_updates import UpdateGuess, UpdateRequest
 from sagaproof._wire.replaced_steps import Earlier, ReplacedSteps
 from sagaproof._wire.request_terms import LIKE_AN_ID, Terms
@@ -36,7 +37,6 @@ from sagaproof._wire.undo_matching import (
     AMOUNT_LEFT,
     NOTHING_LEFT,
     PARTS_DONE,
-    ObservedStep,
     Reference,
     StepMatch,
     UndoMatcher,

@@ -16,8 +16,8 @@ from sagaproof._model.mentions import mentions, words_of
 from sagaproof._wire.declarations import Write
 from sagaproof._wire.endpoints import Endpoint
 from sagaproof._wire.normalize import plain
+from sagaproof._wire.observed_step import ObservedStep
 from sagaproof._wire.request_terms import Terms
-from sagaproof._wire.undo_matching import ObservedStep
 from sagaproof._words import is_undo, makes_final
 
 _Entries = dict[tuple[str, ...], object]
