@@ -8,7 +8,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
+from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from sagaproof._inject.gate import Gate
 from sagaproof._inject.reply import Reply
@@ -193,9 +193,10 @@ class Dispatcher:
             MOCK_GAP,
         )
 
-    def _passed_by_mock(self, target: Target, origin: Origin, called: object, call: FunctionCall) -> Any:
-        """Make a call that gets no faults, and keep it unless it passes the work on to observed calls."""
-        __tracebackhide__ = True
+    def _passed_by_mock(
+        self, target: Target, origin: Origin, called: object, call: FunctionCall
+    ) -> ExitStack:
+        """Return a context for a call that gets no faults, and keep that call unless it is a wrapper."""
         found, calls = self._find_observed(target), self._gate().actor.calls.all
         if found is None and target.is_mock:
             find_pointer = partial(pointer_to, called, origin, self.scope)
@@ -203,20 +204,22 @@ class Dispatcher:
             find_pointer = partial(pointer_to_request, target, found)
         effect = Effect(target.scheme) if target.is_mock else Effect.READ if target.is_read else Effect.WRITE
         pointer = self.unobserved.add(target, find_pointer, effect, call.named_arguments)
-        count, text = len(calls), ""
-        if self._is_strict and found is None and effect in {Effect.WRITE, Effect.UNKNOWN}:
-            advice = advice_for_service(pointer.target, pointer.route)
-            text = (
-                f"the saga calls a mock of {target} at {caller_site().partition(' < ')[0]}, which gets no "
-                f"faults. If it writes to another system, {advice}"
-            )
-        try:
-            return call.make()
-        finally:
-            if len(calls) > count:  # as `lambda name, *args: getattr(api, name)(*args)` does
+        calls_before, is_gap = len(calls), found is None and effect in {Effect.WRITE, Effect.UNKNOWN}
+
+        def when_made() -> None:
+            if len(calls) > calls_before:  # as after `lambda name, *args: getattr(api, name)(*args)`
                 self.unobserved.wrappers.add(pointer)
-            elif text and pointer not in self.unobserved.wrappers:
-                self.note(text, MOCK_GAP)
+            elif is_gap and self._is_strict and pointer not in self.unobserved.wrappers:
+                advice = advice_for_service(pointer.target, pointer.route)
+                self.note(
+                    f"the saga calls a mock of {target} at {caller_site().partition(' < ')[0]}, which gets "
+                    f"no faults. If it writes to another system, {advice}",
+                    MOCK_GAP,
+                )
+
+        stack = ExitStack()
+        stack.callback(when_made)
+        return stack
 
     def failing(self, target: Target, client: Client) -> Client:
         """Return the client with the errors that its service declares."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Collection, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from functools import partial
 from types import FunctionType
 from typing import Any, Final, Protocol
@@ -38,8 +38,8 @@ class Observer(Protocol):
 
 observers: Final[list[Observer]] = []
 
-on_unobserved: Final[list[Callable[[Target, Origin, object, FunctionCall], Any]]] = []
-"""During a saga, what makes each call of a Mock or of a `Replacement` that no service takes."""
+on_unobserved: Final[list[Callable[[Target, Origin, object, FunctionCall], ExitStack]]] = []
+"""During a saga, what encloses each call of a Mock or of a `Replacement` that no service takes."""
 
 
 @contextmanager
@@ -118,7 +118,8 @@ def _offer(origin: Origin, call: FunctionCall, called: object) -> Any:
     )
     handler = handler_for(target, is_mock=True)
     if handler is None:
-        return on_unobserved[0](target, origin, called, call) if on_unobserved else call.make()
+        with on_unobserved[0](target, origin, called, call) if on_unobserved else nullcontext():
+            return call.make()
     call = call._replace(origin=origin, http=http)
     if http is not None or package_of(origin.nearest) == "aiohttp":
         call = call._replace(settings=settings_of(mock, origin.owner, call.args, call.caller))
