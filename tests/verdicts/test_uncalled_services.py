@@ -3,7 +3,7 @@
 from unittest import mock
 
 import pytest
-from tests.campaigns import explored, gaps
+from tests.campaigns import attempt, explored, gaps
 from tests.messages import assert_any_message
 
 from sagaproof import explore, observed, write
@@ -70,11 +70,13 @@ def test_class_that_the_test_replaces():
         with mock.patch(f"{__name__}.Payments"):
             sell()
 
-    campaign = explored(test)
+    campaign = attempt(test)
+    [reason] = campaign.incomplete
+    assert reason.startswith("no run called charge of payments")
     assert gaps(campaign) == ["calls to mocks", *GAP]
     [note] = [note for note in campaign.notes if note.startswith("no call reached payments")]
     assert "mock.patch" in note
-    assert any('observed("mock:payments"' in note for note in campaign.notes)
+    assert any('observed("Payments"' in note for note in campaign.notes)
 
 
 @pytest.mark.parametrize(

@@ -117,7 +117,7 @@ def test_example_runs_in_a_project_with_its_own_world_fixture(repository: Reposi
 def test_example_runs_in_an_empty_repository(repository: Repository) -> None:
     said = repository.init()
 
-    assert "pytest --saga-audit" in said
+    assert "sagaproof init --saga NAME" in said
     assert f"pytest {EXAMPLE}" in said
     assert set(repository.all()) == {EXAMPLE, "pyproject.toml"}
     assert tomllib.loads(repository.text("pyproject.toml")) == {"tool": {"sagaproof": {"faults": 2}}}
