@@ -163,6 +163,11 @@ def nouns_of(route: str) -> set[str]:
     return {word.removesuffix("s") for word in words_of(path) if len(word) > 2 and not verb_of(word)}
 
 
+def last_nouns(names: list[str]) -> set[str]:
+    """Return the nouns of the last name that has any: `card` for `shop`, `card` and `remove`."""
+    return next(filter(None, map(nouns_of, reversed(names))), set())
+
+
 def is_repeatable(name: str) -> bool:
     """Whether a write probably changes nothing more when it is repeated."""
     return verb_of(name) in _REPEATABLE

@@ -1,4 +1,4 @@
-"""What the audit says where its evidence is missing, and that its table and its problems agree."""
+"""The audit says "unknown" where its evidence is missing, and its table and its problems agree."""
 
 import json
 import textwrap

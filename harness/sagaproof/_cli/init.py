@@ -101,7 +101,7 @@ def _init_from_test(folder: Path, nodeid: str, action: str, *, force: bool, dry_
     if root != Path.cwd():
         echo(f"  cd {shlex.quote(typer.format_filename(folder))}")
     echo(f"  Check the lines marked as guesses in {file}")
-    echo("  Add undo= to each write that a rollback should take back, even if none does today")
+    echo("  Add undo= to each write that a rollback should undo, even if none does today")
     echo(f"  Run it: pytest {shlex.quote(file)}")
 
 

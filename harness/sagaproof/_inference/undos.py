@@ -14,7 +14,7 @@ from sagaproof._model.matching import without_numbers
 from sagaproof._problems.cause import names_money
 from sagaproof._wire.declarations import Route
 from sagaproof._wire.messages import header
-from sagaproof._wire.normalize import leaves, plain
+from sagaproof._wire.normalize import is_opaque, leaves, plain
 from sagaproof._wire.suggestions import Undo, as_undo
 from sagaproof._words import (
     ends_of,
@@ -23,6 +23,7 @@ from sagaproof._words import (
     is_failed_status,
     is_message,
     is_undo,
+    last_nouns,
     makes_final,
     may_hold_id,
     nouns_of,
@@ -46,7 +47,7 @@ def returned_values(call: RecordedRequest) -> Iterator[tuple[str, str]]:
     if call.response is None:
         return
     for path, value in leaves(plain(call.response.decoded())):
-        if not path.startswith("ResponseMetadata") and not value.endswith(" object>"):
+        if not path.startswith("ResponseMetadata") and not is_opaque(value):
             yield path or ".", value
     if location := header(call.response.headers, "location"):
         yield "Location", location.rstrip("/").rpartition("/")[2]
@@ -93,7 +94,7 @@ def _removes_by_handle(call: RecordedRequest, write: RecordedRequest) -> bool:
 def _nouns_of_object(call: RecordedRequest) -> set[str]:
     """Return the words for what a method acts on: `card` in `shop.remove_card` and in `shop.card.remove`."""
     names = [call.address.rpartition(":")[2], *call.route.split(".")]
-    return next(filter(None, map(nouns_of, reversed(names))), set())
+    return last_nouns(names)
 
 
 def _subject_of(route: str) -> str:
@@ -236,7 +237,7 @@ def _reverses(
 
 def _named_by(call: RecordedRequest) -> set[str]:
     """Return the parameters in the path of a request, and those of its fields that may be its object."""
-    fields = [(path, value) for path, value in leaves(call.data) if not value.endswith(" object>")]
+    fields = [(path, value) for path, value in leaves(call.data) if not is_opaque(value)]
     parameters = Route.parse(call.route).match(call.request.target.method, call.path) or {}
     return {*parameters.values(), *(value for path, value in fields if may_hold_id(path) or len(fields) == 1)}
 
@@ -276,7 +277,7 @@ def targets_of(call: RecordedRequest) -> set[str]:
     segments = [unquote(segment) for segment in call.path.strip("/").split("/")]
     if method in {"DELETE", "PATCH", "PUT"} and not call.request.query:
         return set(segments[-1:])
-    fields = {value for _, value in leaves(call.data) if not value.endswith(" object>")}
+    fields = {value for _, value in leaves(call.data) if not is_opaque(value)}
     return {*segments[-2:], *fields} if method else fields
 
 
@@ -296,7 +297,7 @@ def sent_values(call: RecordedRequest, route: str) -> list[tuple[str, str]]:
     """Return the parameters and the fields of a request, each with its path."""
     parameters = Route.parse(route).match(call.request.target.method, call.path) or {}
     sent = [*parameters.items(), *leaves(call.data)]
-    return [(path, value) for path, value in sent if not value.endswith(" object>")]
+    return [(path, value) for path, value in sent if not is_opaque(value)]
 
 
 def guess_routine_undo(call: RecordedRequest, later: Sequence[RecordedRequest], write: WriteGuess) -> None:

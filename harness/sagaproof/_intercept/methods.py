@@ -151,10 +151,10 @@ class _Service:
         """Make what a call has returned a part of the service, and return it."""
         if id(result) in self._results or result is self._owner:
             return result
-        if is_mock(result):
+        is_handwritten = is_users_object(result)
+        if is_handwritten or is_mock(result):
             self._results[id(result)] = (result, steps)
-        elif is_users_object(result):
-            self._results[id(result)] = (result, steps)
+        if is_handwritten:
             prefix = Origin("", steps[:-1]).path + "." if steps[:-1] else ""
             for route in self._routes:
                 if prefix and route.startswith(prefix):

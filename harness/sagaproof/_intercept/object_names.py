@@ -39,7 +39,7 @@ class TestScope:
         self._globals: Mapping[str, object] = getattr(function, "__globals__", {})
         self._frame: FrameType | None = None
         self.coroutine: object = None
-        """What an async test has returned. While it waits for a task, it is on no stack."""
+        """The coroutine of an async test. While it waits for a task, it is on no stack."""
 
     def find_frame(self) -> None:
         """Look for the running test. The saga may go on in a greenlet or a thread that does not show it."""

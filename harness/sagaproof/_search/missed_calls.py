@@ -10,7 +10,7 @@ from sagaproof._intercept.unobserved import UnobservedCall
 from sagaproof._model.notice import Notice, incomplete
 from sagaproof._wire.declarations import ObservedService, Route, Write
 from sagaproof._wire.endpoints import endpoints_of
-from sagaproof._words import Effect, is_message, is_undo, nouns_of, only_looks, opposes, words_of
+from sagaproof._words import Effect, is_message, is_undo, last_nouns, nouns_of, only_looks, opposes, words_of
 
 _SAME_BUT_FOR_A_TYPO: Final = 0.92
 """`delete_servr` and `delete_server` have a ratio of 0.96, `create_post` and `create_port` of 0.91."""
@@ -91,7 +91,7 @@ def likeness_as_undo(call: UnobservedCall, service: str, write: Write) -> Likene
 
 def _subject_of(route: str) -> set[str]:
     """Return what a route is about: `container` for both `api.create_container` and `containers.create`."""
-    return next(filter(None, map(nouns_of, reversed(route.split(".")[-2:]))), set())
+    return last_nouns(route.split(".")[-2:])
 
 
 def may_fail_saga(call: UnobservedCall) -> bool:

@@ -40,7 +40,7 @@ class ObservedStep:
     left: Amount = 0
     handles: tuple[object, ...] = ()
     part_of: ObservedStep | None = None
-    """The step whose object it has changed, and whose undo takes it back too."""
+    """The step whose object it has changed, and whose undo compensates it too."""
 
     @classmethod
     def of(cls, endpoint: Endpoint, fields: Mapping[str, Any], args: Record) -> ObservedStep:

@@ -253,7 +253,7 @@ def _failed_since(history: History) -> int:
     return min(returned_at, history.script_ended_at)
 
 
-def _no_way_back(history: History, effect: Effect) -> Why | None:  # a list of cases
+def _no_way_back(history: History, effect: Effect) -> Why | None:
     """Explain a known effect that the saga must not compensate, or cannot."""
     failed, pivots = _failed_calls(history), list(pivot_calls(history))
     # While a pivot or a commit may have been applied, compensating could undo half of a finished saga.

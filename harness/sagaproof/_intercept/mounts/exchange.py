@@ -29,7 +29,7 @@ class Exchange:
     def __init__(self, mount: Mount, fake: Found, request: Request) -> None:
         self.override: Response | Failure | None = None
         self.result: Result | None = None
-        """What the client gets, after any fault."""
+        """The result for the client, after any fault."""
         self._mount = mount
         self._fake = fake
         self._sent = request
