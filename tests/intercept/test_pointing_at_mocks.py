@@ -14,7 +14,9 @@ import respx
 from tests.intercept.support import explored
 from tests.messages import raises_message
 
-from sagaproof import observed, write
+from sagaproof import explore, observed, write
+from sagaproof._api.campaigns import campaign_of_call
+from sagaproof._api.explored_test import exploration_of
 from sagaproof._api.registry import systems
 from sagaproof.errors import UsageError
 
@@ -528,3 +530,13 @@ def test_a_route_belongs_to_one_service():
 def test_undo_on_needs_an_undo():
     with raises_message(UsageError, "attach_port", "undo_on="):
         write("attach_port", undo_on="network")
+
+
+def test_a_fixture_that_returns_nothing_is_an_error():
+    @explore(saga=forgetful, systems=[observed(fixture="cloud", writes=WRITES)])
+    def test(cloud):
+        forgetful(cloud or mock.Mock())
+
+    [error] = campaign_of_call(exploration_of(test), (), {"cloud": None}).errors
+
+    assert "has no method 'create_server'" in error

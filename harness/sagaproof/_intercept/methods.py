@@ -90,7 +90,7 @@ class _Service:
         if self._is_binding:
             return  # a hook may be a patch itself
         owner = self._find_owner(may_import=is_first)
-        if owner is self._owner or owner is None:
+        if self._system.spec.is_named_object and (owner is None or owner is self._owner):
             return
         self._is_binding = True
         try:
