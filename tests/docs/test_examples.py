@@ -29,6 +29,7 @@ def last_version(page, name):
         "README",
         pytest.param("guides/audit", marks=integration),
         pytest.param("guides/existing-tests", marks=integration),
+        "guides/first-test",
         "guides/levels",
         "guides/ci",
         "guides/services",
