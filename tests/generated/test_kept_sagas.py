@@ -81,6 +81,14 @@ KEPT = {
             ("mocks", "loop", "return-status"),
         ]
     },
+    "a_restore_that_equals_the_next_step_is_not_cancelled_below_strict": saga(
+        "charge=500 set_ticket_status=pending set_ticket_status=open",
+        mode="async",
+        retry="none-keyless",
+        ending="escalate",
+        driver="agent-stops",
+        backend="mocks",
+    ),
 }
 
 

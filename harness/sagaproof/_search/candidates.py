@@ -267,7 +267,9 @@ class Candidates:
         if fault.family == "cancel" and not self._cancels:
             self.excluded["*", "cancel*"] = "a synchronous saga cannot be cancelled"
             return False
-        if fault.family == "cancel" and self._settings.profile.is_lenient and phase is not Phase.FORWARD:
+        # A call at `undo_set_status` may count as a step while it succeeds, but is an undo once it fails.
+        is_step = phase is Phase.FORWARD and not operation.alias_of
+        if fault.family == "cancel" and self._settings.profile.is_lenient and not is_step:
             return False  # by the definition of the level, so it is no exclusion
         reason = "" if self._restarts else _blocks_escalation(phase, fault, times)
         if self._has_activities:  # its retries outlast an outage, but nothing sends a rejected alert again
