@@ -276,6 +276,14 @@ class Actor:
         """Log an error. Without a text, the record has the latest exception."""
         log.error(" ".join(text) or "failed", exc_info=None if text else self.errors[-1])
 
+    def do_warn(self, *text, **fields):
+        """Log a warning, with the fields as extras. Without either, it has the latest exception."""
+        error = None if text or fields else self.errors[-1]
+        log.warning(" ".join(text) or "failed", exc_info=error, extra=fields)
+
+    def do_print(self, *text):
+        print(*text)  # noqa: T201
+
     def do_raise(self, *text):
         """Raise the latest exception, or a new one without a cause."""
         if text:

@@ -31,7 +31,7 @@ TESTS_BY_FILE: Final[dict[str, tuple[str, ...]]] = {
     "_model/updates/stacks.py": _UPDATES,
     "_model/updates/writes.py": _UPDATES,
     "_checks/analysis/possible_steps.py": (*_ORDER, f"{_CHECKS}/test_no_unwind_past_pivot.py"),
-    "_checks/builtin/reverse_order.py": _ORDER,
+    "_checks/builtin/reverse_order.py": (*_ORDER, "tests/verdicts/test_shared_results.py"),
 }
 """A survivor costs one run of each test that reaches its line, so list no long tests."""
 

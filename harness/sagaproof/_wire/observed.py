@@ -631,6 +631,11 @@ class ObservedSystem(System):
             if not self._can_compensate(endpoint, reference.value):
                 self._note_unmatched(endpoint)
             return False
+        if match.has_shared_result:
+            self._note(
+                f"{self.name}.{match.step.operation} returned the same id for different calls, so nothing "
+                "verified which of them each undo is for; let the mock return a new id for each call"
+            )
         listed = self._listed_steps(endpoint, delivery.request.fields, match)
         if listed and not match.is_open:  # it repeats an id, and goes on to others
             match, listed = match._replace(step=listed[0], is_open=True), listed[1:]

@@ -77,6 +77,16 @@ class StepMatch(NamedTuple):
             return True
         return self.offered == (step.due(self.measure, self.offered) if step.measure is None else step.whole)
 
+    @property
+    def has_shared_result(self) -> bool:
+        """Whether its step and another request have got the same id or object from the backend."""
+        step = self.step
+        if self.measure is not None or mentions(words_of(step.args), step.ref):
+            return False  # an amount tells the steps apart, or the saga has chosen the id itself
+        return any(
+            other.operation == step.operation and other.args != step.args for other in self.alternatives
+        )
+
     def pays_again(self, reference: Reference) -> bool:
         """Whether its amount is applied although nothing is left of its step."""
         if self.measure is None or not self.offered:

@@ -1,11 +1,12 @@
 """Who can know of what a failed saga leaves: what counts as raised, logged, named and escalated."""
 
 import uuid
+from unittest.mock import Mock
 
 import pytest
-from tests.stories import told
+from tests.stories import log, told
 
-from sagaproof import observed, write
+from sagaproof import ToolError, observed, write
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.record import Visibility
 
@@ -33,6 +34,13 @@ def visibility(story, on="fake", **options):
         ("log k-1 is left", NAMED),
         ("alert something has failed", LOGGED),
         ("alert cr_1 is left", ESCALATED),
+        ("warn", RAISED),
+        ("warn cr_1 is left", RAISED),
+        ("warn k-1 is left", RAISED),
+        ("warn credit=cr_1", RAISED),
+        ("warn something has failed", SILENT),
+        ("warn None is left", SILENT),
+        ("print cr_1 is left", SILENT),
     ],
 )
 def test_the_reaction_to_a_failed_undo(reaction, expected):
@@ -45,6 +53,7 @@ def test_the_reaction_to_a_failed_undo(reaction, expected):
         ("reverse !503, log cr_1 is rolled back", SILENT),
         ("reverse !503, raise cr_1 is rolled back", SILENT),
         ("reverse !503, alert see the order", SILENT),
+        ("reverse !503, warn cr_1 is rolled back", SILENT),
         ("reverse !503 or log cr_1 has failed, get, log cr_1 has failed", NAMED),
     ],
 )
@@ -137,6 +146,41 @@ def test_a_value_of_the_request_names_a_step_if_it_is_an_id(order, text, expecte
 
 
 @pytest.mark.parametrize(
+    ("order", "text", "expected"),
+    [
+        ({"sku": "mug"}, "mug", RAISED),
+        ({"sku": "to"}, "to", SILENT),
+        ({"sku": Mock()}, "<Mock name>", RAISED),
+        ({"sku": Mock()}, "something", SILENT),
+        ({"sku": "mug"}, "<Mock name>", SILENT),
+    ],
+)
+def test_a_warning_may_name_an_argument_of_the_undo_unless_that_is_short(order, text, expected):
+    story = f"ship, mail !422 | recall !503 or warn {text} is left"
+    assert visibility(story, **shipping(**order)) is expected
+
+
+def test_a_warning_may_name_the_error_code_of_the_undo():
+    def warn_of_code(world):
+        try:
+            world.direct.bank.reverse(credit="cr_1")
+        except ToolError as error:
+            log.warning("no rollback: %s", error.code)
+
+    assert visibility("credit, mail !422 | undo !503", extras={"undo": warn_of_code}) is RAISED
+
+
+def test_a_warning_counts_from_the_failure_of_the_undo_and_only_for_that():
+    assert visibility("credit, mail !422 | warn cr_1 is next, reverse !503") is SILENT
+    assert visibility("credit, mail !422 | warn cr_1 is next, reverse !503 or warn cr_1 is left") is RAISED
+    assert visibility("credit, mail !422 | warn cr_1 is left, return compensated") is SILENT
+
+
+def test_a_warning_with_the_error_of_another_call_does_not_report_an_undo():
+    assert visibility("credit, mail !422 | reverse !503 or get !500 or warn") is SILENT
+
+
+@pytest.mark.parametrize(
     ("story", "expected"),
     [
         ("insert n1 k-1, credit #k-1 !lost", NAMED),
@@ -163,6 +207,7 @@ def test_a_row_names_a_step_but_does_not_report_a_failed_undo(story, expected):
         ("insert n1 o-7, credit o-7, insert n2 !commit-fails", NAMED),
         ("insert n1 o-7, credit o-7, mail !422 | delete n1 !commit-fails", SILENT),
         ("insert n1 o-7, credit o-7, mail !422 | delete n1 !commit-fails or raise", RAISED),
+        ("insert n1 o-7, credit o-7, mail !422 | delete n1 !commit-fails or warn", RAISED),
     ],
 )
 def test_who_can_know_of_rows(story, expected):

@@ -86,7 +86,7 @@ class ReverseOrder(Builtin):
                 return _out_of_order(earlier, later)
             is_reversed = self._has_order(earlier, later) and later.undo.started < earlier.undo.started
             if is_reversed and verdict is not HELD:
-                verdict = HELD_VACUOUSLY if _overlap_as_steps(history, earlier.call, later.call) else HELD
+                verdict = HELD_VACUOUSLY if _holds_in_any_order(history, earlier, later) else HELD
         return verdict
 
     def _compensated_steps(self, history: History) -> list[_Compensated]:
@@ -172,6 +172,15 @@ def _overtakes(history: History, earlier: _Compensated, later: _Compensated) -> 
         and (after.called.overtaken or earlier.undo.started < later.undo.arrivals[0].told_position)
         for before, after in pairwise(later.undo.arrivals)
     )
+
+
+def _holds_in_any_order(history: History, earlier: _Compensated, later: _Compensated) -> bool:
+    """Whether the opposite order would pass too, as after a mock has returned one id for both steps."""
+    binding = later.undo.undoes
+    fits_both = binding is not None and earlier.call.index in {binding.call, *binding.others}
+    if fits_both and history.same_request(earlier.undo, later.undo):
+        return True
+    return _overlap_as_steps(history, earlier.call, later.call)
 
 
 def _overlap_as_steps(history: History, earlier: Call, later: Call) -> bool:
