@@ -9,6 +9,7 @@ from tests.stories import log, told
 from sagaproof import ToolError, observed, write
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.record import Visibility
+from sagaproof._checks.fate.visibility import remarks_about
 
 SILENT, RAISED, LOGGED, NAMED, ESCALATED = Visibility
 
@@ -174,6 +175,35 @@ def test_a_warning_counts_from_the_failure_of_the_undo_and_only_for_that():
     assert visibility("credit, mail !422 | warn cr_1 is next, reverse !503") is SILENT
     assert visibility("credit, mail !422 | warn cr_1 is next, reverse !503 or warn cr_1 is left") is RAISED
     assert visibility("credit, mail !422 | warn cr_1 is left, return compensated") is SILENT
+
+
+def test_a_warning_may_name_an_object_that_is_undone_by_its_key():
+    story = "credit #k-1, mail !422 | fence bank.issue #k-1 !503 or warn cr_1 is left"
+    assert visibility(story) is RAISED
+
+
+def test_a_warning_that_the_service_logs_during_the_undo_is_no_report():
+    class Refuses(Depot):
+        def recall(self, **order):
+            log.warning("recall of %s", order["sku"])
+            raise ConnectionError
+
+    options = {
+        "systems": [observed(Refuses, writes=[write("ship", undo="recall")])],
+        "extras": {
+            "ship": lambda _: Refuses().ship(sku="mug"),
+            "recall": lambda _: Refuses().recall(sku="mug"),
+        },
+    }
+    assert visibility("ship, mail !422 | recall", **options) is SILENT
+
+
+def test_a_printed_line_is_about_an_undo_by_its_text_and_not_by_its_function():
+    def printed(text):
+        history = told(f"ship, mail !422 | recall !503 or print {text}", **shipping(job="builtins.print"))
+        return [remark.text for remark in remarks_about(history, history.calls[-1], None)]
+
+    assert (printed("builtins.print"), printed("goodbye")) == (["builtins.print"], [])
 
 
 def test_a_warning_with_the_error_of_another_call_does_not_report_an_undo():

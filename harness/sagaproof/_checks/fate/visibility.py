@@ -168,9 +168,11 @@ class Evidence:
 def remarks_about(history: History, undo: Call, effect: Effect | None) -> Iterator[Logged]:
     """Yield the warnings and printed lines after a failed compensation that name its object or its error."""
     told = undo.arrivals[-1].told
-    names = [text for _, text in leaves(dict(undo.first.args)) if len(text) >= _NAME_MIN]
-    names += [] if effect is None else [effect.ref or "", effect.key or ""]
-    names.append(str(read_path(told and told.body, "error.code") or ""))  # the text of a stored exception
+    names: list[str | None] = [text for _, text in leaves(dict(undo.first.args)) if len(text) >= _NAME_MIN]
+    if effect is not None:
+        names += [effect.ref, effect.key]
+    if code := read_path(told and told.body, "error.code"):
+        names.append(str(code))  # the text of a stored exception
     for remark in history.remarks:
         if remark.position <= failed_at(undo):
             continue
