@@ -156,6 +156,7 @@ def test_an_amount_is_for_whichever_step_keeps_the_order(story, expected):
         ("add -20, add -1, mail !422 | add 20, add 20, add 20, add 20", (3, 4)),
         ("add -20, add -20, mail !422 | add 20, add 1, add 20", NO_ORDER),  # the undos are equal
         ("add -20, credit, mail !422 | add 10, add 10, reverse", (3, 5)),
+        ("add -20, add -1, credit, mail !422 | add 10, add 10, reverse", (4, 6)),
         ("add -1, credit, add -1, mail !422 | add 1, add 1, reverse, add 1, add 1", HELD),
         ("add -20, credit, add -20, mail !422 | add 20, add 20, reverse, add 20, add 20", HELD),
         ("add 20, add -20, add 20 !commit-fails | add -20, add 20", (3, 4)),
