@@ -28,6 +28,9 @@ COUNTER = "counter"
 MAY_READ = "may-read"
 """The trait of an operation that counts as a write only because of its HTTP method."""
 
+GUESSED = "guessed"
+"""The trait of an operation of a REST fake whose effect only the words of its request suggest."""
+
 MEANWHILE = ("meddled", "consumed", "bounced")
 """What another writer may do to the object of a call: change it, use it up, or send it back."""
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
@@ -15,6 +14,7 @@ from sagaproof._rest.fake import OWN_FIELDS, Order, RestFake
 from sagaproof._rest.objects import seed_id_of
 from sagaproof._rest.openapi import Endpoint, document_at
 from sagaproof._rest.routes import Kind, Route, collection_of, route_of
+from sagaproof._rest.shaping import Shaping
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.messages import Request, Response, Target
 from sagaproof._wire.normalize import plain
@@ -22,7 +22,6 @@ from sagaproof._words import is_idempotency_key, is_plural, is_sign_in
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.system import System, dialect_of
 from sagaproof._world.world import World
-from sagaproof.errors import UsageError
 
 _SELECT_FROM: Final = re.compile(r"^\s*select\s.*?\sfrom\s+(\w+)", re.IGNORECASE | re.DOTALL)
 
@@ -45,6 +44,7 @@ class RestDialect:
         self.world: Callable[[], World]
         self.effects_of_run: Callable[[], Sequence[Effect]] = tuple
         self.assumptions: list[str] = []
+        self.shaping = Shaping(service, lambda: self.world())  # noqa: PLW0108  # `world` is set later
         self._document = None if service.openapi is None else document_at(service.openapi)
 
     def prefix_of(self, target: Target) -> str | None:
@@ -64,9 +64,9 @@ class RestDialect:
         given = RestRequest(method, path, plain(sent))
         self._note_conventions()
         if "/.well-known/openid" in path:
-            return self._shaped(given, 200, discovery_body(origin))
+            return self.shaping.response(given, f"{method} {path}", 200, discovery_body(origin))
         if "grant_type" in given.fields or (method == "POST" and is_sign_in(path)):
-            return self._shaped(given, 200, token_body(origin))
+            return self.shaping.response(given, f"{method} {path}", 200, token_body(origin))
         endpoint = self._endpoint(given)
         route = _with_seed_ids(route_of(method, path, endpoint.are_ids if endpoint else None))
         fields = self._with_own_ids(_unwrapped(given.fields, route))
@@ -140,27 +140,9 @@ class RestDialect:
             body = endpoint.body(route, found)
         else:
             body = list_body(route, found) if route.kind is Kind.LIST else object_body(route, found)
-        return self._shaped(decoded.request, endpoint.status if endpoint else status, body)
-
-    def _shaped(self, request: RestRequest, status: int, body: Any) -> Response:
-        """Return a response as the user's hook wants it."""
-        respond = self.service.respond
-        if respond is None:
-            return json_response(status, body)
-        try:
-            # The hook gets a copy, since the body shares its values with the rows.
-            shaped = respond(request, copy := json.loads(json.dumps(body)))
-            if type(shaped) is tuple:
-                return json_response(int(shaped[0]), shaped[1])
-            return json_response(status, copy if shaped is None else shaped)
-        except Exception as error:
-            mistake = UsageError(
-                f"respond= raised {type(error).__name__}: {error}, for {request.method} {request.path}",
-                where=f"rest service {self.service.name!r}",
-                advice="It is called for each success. Return None for a response that it does not change.",
-            )
-            self.world().error = self.world().error or mistake  # the code under test may catch it
-            raise mistake from error
+        return self.shaping.response(
+            decoded.request, route.text, endpoint.status if endpoint else status, body
+        )
 
     # The rest of a dialect's interface. The fake does nothing by itself, and sends no events.
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from sagaproof._model.operation import ANY_FIELD, MAY_READ, EffectClass, Operation, Vendor
+from sagaproof._model.operation import ANY_FIELD, GUESSED, MAY_READ, EffectClass, Operation, Vendor
 from sagaproof._model.redacted_names import redacted_name
 from sagaproof._rest.routes import Kind, Route, collection_in, collection_of
 from sagaproof._wire.url_credentials import path_tokens
@@ -51,6 +51,8 @@ def operations_for(system: str, route: Route, fields: Mapping[str, Any]) -> list
         vendor = Vendor(system, _FAULTS, 422, "", text, is_assumed=True)
         if (shown_name := redacted_name(name, tokens)) != name:
             more["shown_name"] = shown_name
+        if text.startswith("POST "):
+            more["traits"] = more.get("traits", frozenset()) | {GUESSED}
         # Whether the real service takes a key is not known, so no advice or check may rely on one.
         return Operation(system, name, cls, keyed=False, vendor=vendor, **more)
 
