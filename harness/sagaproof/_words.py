@@ -639,6 +639,16 @@ def is_undo(name: str) -> bool:
     return _has(name, " ".join(f"a?{verb}" for verb in f"{verbs} terminate destroy abort".split()))
 
 
+@lru_cache(maxsize=4096)
+def withdraws(word: str) -> bool:
+    """Whether an action or a status puts its object out of use, as `void`, `VOIDED` and `archived` do."""
+    word = word.lower()
+    stems = {word, *(word.removesuffix(ending) for ending in ("d", "ed", "led"))}
+    return word.isalpha() and any(
+        stem != "restore" and (is_undo(stem) or stem == "archive") for stem in stems
+    )
+
+
 def completes_draft(operation: str) -> bool:
     """Whether an operation is named like the last step for a draft, such as an unpaid invoice."""
     return _has(operation.rpartition(".")[2], "confirm finalize pay")

@@ -41,6 +41,7 @@ class Binding(NamedTuple):
     `certain` is False if the value that it restores is only assumed to be the old one. `is_rollback` says
     that a restore follows a failure, unlike the release of a lock. `others` are the calls that it takes back
     too, or that it may be meant for because they have replaced the same value or moved the same balance.
+    An update `is_named` if its service has said which step it undoes, so that its values need not tell.
     """
 
     call: int | None
@@ -48,6 +49,7 @@ class Binding(NamedTuple):
     certain: bool = True
     is_rollback: bool = False
     others: tuple[int, ...] = ()
+    is_named: bool = False
 
 
 class Effect(NamedTuple):

@@ -336,7 +336,8 @@ class History:
 
     @cached
     def _reversals(self) -> Reversals:
-        return Reversals(self.effects, self.operations, self.tables, self.index.taken_back)
+        named = {call.index for call in self.calls if call.undoes is not None and call.undoes.is_named}
+        return Reversals(self.effects, self.operations, self.tables, self.index.taken_back, named)
 
     @cached
     def undone_by(self) -> dict[int, list[Effect]]:

@@ -70,7 +70,10 @@ class Call:
     @property
     def sets_fields(self) -> bool:
         """Whether it is judged by its values. An update that undoes a creation is bound by its id instead."""
-        return self.operation.is_commit or (self.operation.is_update and not self.operation.alias_of)
+        operation = self.operation
+        if not operation.is_update or operation.alias_of:
+            return operation.is_commit
+        return self.undoes is None or not self.undoes.is_named
 
     @property
     def is_mark(self) -> bool:

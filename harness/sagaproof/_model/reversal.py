@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import TypeAlias
 
 from sagaproof._model.changes import is_gone
@@ -76,7 +76,8 @@ def is_complete(effect: Effect, undos: Sequence[Effect], operations: Mapping[str
 class Reversals:
     """The undos of each effect by id, and the rows that no longer count, with the id of their undo.
 
-    `restores` has the restore after which nothing is left of an update, by the id of that update.
+    `restores` has the restore after which nothing is left of an update, by the id of that update. `named` are
+    the calls whose binding `is_named`.
     """
 
     def __init__(
@@ -85,13 +86,14 @@ class Reversals:
         operations: Mapping[str, Operation],
         tables: Mapping[tuple[str, str], TableInfo],
         restores: Mapping[int, Effect],
+        named: Container[int] = (),
     ) -> None:
         self._effects = effects
         self._operations = operations
         self._tables = tables
         self.undone_by: dict[int, list[Effect]] = {}
         self.settled_rows: dict[RowKey, int] = {}
-        undos = [one for one in effects if one.undoes is not None and not self._is_restore(one)]
+        undos = [one for one in effects if one.undoes is not None and not self._is_restore(one, named)]
         for undo in undos:
             self.undone_by.setdefault(undo.undoes or 0, []).append(undo)
         for target, reversals in self.undone_by.items():
@@ -105,9 +107,9 @@ class Reversals:
         for update, restore in restores.items():
             self.undone_by.setdefault(update, [restore])
 
-    def _is_restore(self, undo: Effect) -> bool:
+    def _is_restore(self, undo: Effect, named: Container[int]) -> bool:
         operation = self._operations[undo.full]
-        return operation.is_update and not operation.alias_of
+        return operation.is_update and not operation.alias_of and undo.call not in named
 
     def _settle(self, effects: Sequence[Effect], undo: Effect) -> None:
         for effect in effects:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple, TypeAlias
 
-from sagaproof._wire.declarations import Address, name_for
+from sagaproof._wire.declarations import Address, ObservedService, Route, Write, check_service, name_for
 from sagaproof.errors import UsageError
 
 
@@ -25,12 +25,13 @@ Respond: TypeAlias = Callable[[RestRequest, Any], Any]
 
 @dataclass(frozen=True, slots=True)
 class RestService:
-    """The arguments of `rest`."""
+    """The arguments of `rest`. `routes` has `writes=`, `reads=` and `key=`, as `observed` would keep them."""
 
     name: str
     addresses: tuple[Address, ...]
     openapi: Path | None
     respond: Respond | None
+    routes: ObservedService
 
 
 def rest(
@@ -40,6 +41,9 @@ def rest(
     name: str | None = None,
     openapi: str | os.PathLike[str] | None = None,
     respond: Respond | None = None,
+    writes: Iterable[Write] = (),
+    reads: Iterable[str] = (),
+    key: str | None = None,
 ) -> RestService:
     """Declare a stateful fake for a JSON REST service, for `systems=`.
 
@@ -53,12 +57,45 @@ def rest(
         openapi: The path of an OpenAPI 3 document in JSON or YAML. It needs the extra `openapi`.
         respond: Shapes each successful response. It gets the request, with `method`, `path` and `fields`, and
             the body. It returns another body, a tuple of a status and a body, or None to change nothing.
+        writes: The routes whose meaning you state, each made with `write`. They outrank the document.
+        reads: The routes that change nothing although they look like writes, such as "POST /rates".
+        key: The header or field in which the service accepts an idempotency key. No other is honoured then.
     """
     _validate((url, *more_urls), name, openapi, respond)
     addresses = tuple(map(Address.parse, (url, *more_urls)))
+    routes = _routes(name or name_for(url), url, writes, reads, key)
     return RestService(
-        name or name_for(url), addresses, None if openapi is None else Path(openapi).resolve(), respond
+        routes.name, addresses, None if openapi is None else Path(openapi).resolve(), respond, routes
     )
+
+
+def _routes(name: str, url: str, writes: object, reads: object, key: object) -> ObservedService:
+    where = f"rest service {name!r}"
+    if (
+        not isinstance(writes, Iterable)
+        or not isinstance(reads, Iterable)
+        or str in {type(writes), type(reads)}
+    ):
+        raise UsageError(
+            "writes= and reads= of rest() are lists", where=where, advice="Put the value in brackets."
+        )
+    if key is not None and not (isinstance(key, str) and key):
+        advice = 'Pass the name of a header or a field, such as "Idempotency-Key".'
+        raise UsageError(f"rest() was given key={key!r}", where=where, advice=advice)
+    writes = tuple(writes)
+    for one in writes:
+        if not isinstance(one, Write):
+            raise UsageError(f"writes= contains {one!r}", where=where, advice=f"Write write({one!r}).")
+        if one.undo_on is not None:
+            raise UsageError(
+                f"write({str(one.route)!r}) has undo_on=, which rest() does not take",
+                where=where,
+                advice="Pass both addresses to one rest(), or declare both services with observed().",
+            )
+    parsed = tuple(map(Route.parse, reads))
+    routes = ObservedService(name, url, None, writes, parsed, key, canned=False, app=None, errors=None)
+    check_service(routes, where)
+    return routes
 
 
 def _validate(urls: Iterable[object], name: object, openapi: object, respond: object) -> None:

@@ -2,36 +2,39 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from sagaproof._inject.reply import Reply
 from sagaproof._model.effect import Effect
+from sagaproof._model.operation import GUESSED
 from sagaproof._rest.bodies import discovery_body, list_body, object_body, token_body
 from sagaproof._rest.declaration import RestRequest, RestService
-from sagaproof._rest.fake import OWN_FIELDS, Order, RestFake
+from sagaproof._rest.fake import OWN_FIELDS, RestFake
+from sagaproof._rest.guesses import Guesses
+from sagaproof._rest.keys import Keys
+from sagaproof._rest.meaning import Meanings
 from sagaproof._rest.objects import seed_id_of
-from sagaproof._rest.openapi import Endpoint, document_at
-from sagaproof._rest.routes import Kind, Route, collection_of, route_of
+from sagaproof._rest.openapi import Match, document_at
+from sagaproof._rest.orders import Act, Order
+from sagaproof._rest.routes import Kind, Route, collection_of
 from sagaproof._rest.shaping import Shaping
+from sagaproof._rest.undos import Undos
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.messages import Request, Response, Target
 from sagaproof._wire.normalize import plain
-from sagaproof._words import is_idempotency_key, is_plural, is_sign_in
-from sagaproof._world.delivery import Delivery
+from sagaproof._words import is_plural, is_sign_in
+from sagaproof._world.delivery import Delivery, Undone
 from sagaproof._world.system import System, dialect_of
 from sagaproof._world.world import World
 
-_SELECT_FROM: Final = re.compile(r"^\s*select\s.*?\sfrom\s+(\w+)", re.IGNORECASE | re.DOTALL)
-
 
 class Decoded(NamedTuple):
-    """A request on its way to the fake. `missing` is a required field that it lacks."""
+    """A request on its way to the fake. If the document forbids it, `refusal` has a status, code and text."""
 
     order: Order
     request: RestRequest
-    missing: str
+    refusal: tuple[int, str, str] | None
     known_elsewhere: frozenset[str]
 
 
@@ -43,9 +46,22 @@ class RestDialect:
         self.service = service
         self.world: Callable[[], World]
         self.effects_of_run: Callable[[], Sequence[Effect]] = tuple
-        self.assumptions: list[str] = []
         self.shaping = Shaping(service, lambda: self.world())  # noqa: PLW0108  # `world` is set later
         self._document = None if service.openapi is None else document_at(service.openapi)
+        self._prefixes = tuple(dict.fromkeys(address.prefix for address in service.addresses))
+        self._guesses = Guesses(service.name, self._document)
+        self.assumptions = self._guesses.notes
+        self._keys = Keys(service.routes.key, self._document, self._guesses)
+        self._meanings = Meanings(service, fake, self._document)
+        self._undos = Undos(fake, lambda: self.effects_of_run())  # noqa: PLW0108  # it is replaced later
+        operations = self._meanings.operations
+        self._writes = {operations[one.route].name: one for one in service.routes.writes}
+        for operation in operations.values():
+            fake.declare(operation)
+
+    def declared_writes(self) -> list[str]:
+        """Return the full names of the declared writes, except alerts."""
+        return [f"{self.fake.name}.{name}" for name, write in self._writes.items() if not write.alert]
 
     def prefix_of(self, target: Target) -> str | None:
         """Return the path of the address to which a request goes, or None if it is for another service."""
@@ -62,39 +78,45 @@ class RestDialect:
         credentials = request.credentials()
         sent = {name: value for name, value in request.fields().items() if name not in credentials}
         given = RestRequest(method, path, plain(sent))
-        self._note_conventions()
-        if "/.well-known/openid" in path:
+        self._guesses.note_conventions()
+        paths = (*(path.removeprefix(prefix) for prefix in self._prefixes), path)
+        declared, parameters = self._meanings.declaration(method, paths)
+        if declared is None and "/.well-known/openid" in path:
             return self.shaping.response(given, f"{method} {path}", 200, discovery_body(origin))
-        if "grant_type" in given.fields or (method == "POST" and is_sign_in(path)):
+        if declared is None and ("grant_type" in given.fields or (method == "POST" and is_sign_in(path))):
             return self.shaping.response(given, f"{method} {path}", 200, token_body(origin))
-        endpoint = self._endpoint(given)
-        route = _with_seed_ids(route_of(method, path, endpoint.are_ids if endpoint else None))
+        match = self._match(given)
+        route = self._meanings.route(method, path, match, declared)
+        if match is None and declared is None:
+            self._guesses.note_undocumented(route)
         fields = self._with_own_ids(_unwrapped(given.fields, route))
         fields = {name: value for name, value in fields.items() if name not in OWN_FIELDS}
-        key = _take_key(fields, request)
+        key = self._keys.take(fields, request, route, match, declared)
         elsewhere = self._ids_elsewhere()
-        route = self.fake.interpreted(_queried(route, given), fields)
-        self.fake.adopt(route, elsewhere)
-        order = Order(route, fields, has_uuids=endpoint is not None and endpoint.has_uuids(route))
-        operation = self.fake.declare(order)
-        if operation.full not in self.world().operations:
+        order = self._meanings.order(route, fields, match, declared)
+        self.fake.adopt(order.route, elsewhere)
+        operation = order.operations[0]
+        if self.fake.declare(*order.operations) or operation.full not in self.world().operations:
             self.world().declare(self.fake.operations().values())
-        args = {f"{collection}_id": parent for collection, parent in route.parents} | fields
-        if not operation.writes:
-            args = {**fields, "request": f"{method} {path}"}
-        elif route.id:
-            args["id"] = route.id
-        missing = next(
-            (name for name in (endpoint.required if endpoint else ()) if name not in given.fields), ""
+        args = {**self._with_own_ids(parameters), **_arguments(order, fields, f"{method} {path}")}
+        if declared is None:
+            order = self._undos.by_convention(order)
+            if GUESSED in operation.traits:
+                self._guesses.note_action(order, args, self.effects_of_run())
+        elif operation.writes:
+            order = self._undos.as_declared(
+                order, declared, {**args, **self._with_own_ids(parameters)}, self._writes
+            )
+        refusal = _refusal(order, given, match, has_body=bool(request.body), is_declared=declared is not None)
+        undoes = None if order.step is None else Undone(None, effect=order.step.id)
+        return Delivery(
+            operation.name, args, key, request=Decoded(order, given, refusal, elsewhere), undoes=undoes
         )
-        decoded = Decoded(order, given, missing, elsewhere)
-        return Delivery(operation.name, args, key, request=decoded)
 
-    def _endpoint(self, request: RestRequest) -> Endpoint | None:
+    def _match(self, request: RestRequest) -> Match | None:
         if self._document is None:
             return None
-        prefixes = tuple(address.prefix for address in self.service.addresses)
-        return self._document.endpoint(request.method, request.path, prefixes)
+        return self._document.match(request.method, request.path, self._prefixes)
 
     def _with_own_ids(self, value: Any) -> Any:
         """Turn the ids of new objects back into texts, so that the checks recognize them in any run."""
@@ -113,16 +135,6 @@ class RestDialect:
         )
         return frozenset(key for system in others for table in system.tables for key in table)
 
-    def _note_conventions(self) -> None:
-        if not self.assumptions:
-            source = (
-                "REST conventions" if self._document is None else "REST conventions and its OpenAPI document"
-            )
-            self.assumptions.append(
-                f"the fake of {self.service.name} follows {source}, not the vendor. Check a problem "
-                "against the real service, which may refuse or ignore a request that the fake applies"
-            )
-
     # Responses
 
     def encode(self, reply: Reply) -> Response:
@@ -133,16 +145,19 @@ class RestDialect:
             # Clients look for the message in one of these two places.
             return json_response(status, {**body, "message": error.get("message")})
         decoded: Decoded = reply.wire
-        route, endpoint = decoded.order.route, self._endpoint(decoded.request)
+        route, match = decoded.order.route, self._match(decoded.request)
+        if reply.replayed:
+            self._keys.note_replay(route)
         found = body["data"] if route.kind is Kind.LIST else body
         status = 201 if route.kind is Kind.CREATE and is_plural(route.segment) else 200
-        if endpoint is not None and endpoint.schema is not None:
-            body = endpoint.body(route, found)
+        form = None
+        if match is not None and match.endpoint is not None:
+            status, form = match.endpoint.status, match.endpoint.form(decoded.order.shown_collection)
+        if form is not None:
+            body = form.body(found)
         else:
             body = list_body(route, found) if route.kind is Kind.LIST else object_body(route, found)
-        return self.shaping.response(
-            decoded.request, route.text, endpoint.status if endpoint else status, body
-        )
+        return self.shaping.response(decoded.request, route.text, status, body)
 
     # The rest of a dialect's interface. The fake does nothing by itself, and sends no events.
 
@@ -182,21 +197,24 @@ def _unwrapped(fields: Mapping[str, Any], route: Route) -> dict[str, Any]:
     return dict(fields)
 
 
-def _take_key(fields: dict[str, Any], request: Request) -> str | None:
-    """Return the idempotency key of a request, and remove it from its fields."""
-    keys = [str(fields.pop(name)) for name in list(fields) if is_idempotency_key(name)]
-    keys += [value for name, value in request.headers if is_idempotency_key(name)]
-    return next(filter(None, keys), None)
+def _arguments(order: Order, fields: Mapping[str, Any], request_line: str) -> dict[str, Any]:
+    """Return the arguments of a call in the history."""
+    if order.act is Act.READ:
+        return {**fields, "request": request_line}
+    args = {f"{collection}_id": parent for collection, parent in order.route.parents} | dict(fields)
+    return {**args, "id": order.route.id} if order.route.id else args
 
 
-def _with_seed_ids(route: Route) -> Route:
-    parents = tuple((collection, seed_id_of(parent)) for collection, parent in route.parents)
-    return route._replace(id=seed_id_of(route.id), parents=parents)
-
-
-def _queried(route: Route, request: RestRequest) -> Route:
-    """Return the route of a read with the collection that a query such as `SELECT * FROM Invoice` names."""
-    for value in request.fields.values() if route.kind in {Kind.LIST, Kind.GET} else ():
-        if isinstance(value, str) and (found := _SELECT_FROM.match(value)):
-            return route._replace(kind=Kind.LIST, segment=found[1])
-    return route
+def _refusal(
+    order: Order, request: RestRequest, match: Match | None, *, has_body: bool, is_declared: bool
+) -> tuple[int, str, str] | None:
+    """Return the error for a request that its document does not allow."""
+    if match is None:
+        return None
+    if match.endpoint is not None:
+        missing = match.endpoint.missing(request.fields, has_body=has_body)
+        return (400, "missing_field", f"{order.route.text} needs {missing!r}") if missing else None
+    if is_declared or order.act is Act.READ:
+        return None
+    offered = ", ".join(match.offered)
+    return 405, "method_not_allowed", f"the OpenAPI document has no {order.route.text}, only {offered}"

@@ -4,18 +4,28 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from functools import cache
-from typing import Any, Final
+from functools import cache, lru_cache
+from typing import Any, Final, NamedTuple
 from uuid import UUID
+from zlib import crc32
 
 from sagaproof._model.effect import Record
 from sagaproof._wire.normalize import leaves
 from sagaproof._words import is_reference, is_search_text
 
 SEED_IDS: Final = ("101", "102", "103")
+UNKNOWN_ID: Final = "nobody"
+"""The id with which a machine asks for an object that does not exist."""
+
+NUMBER_WIDTH: Final = 8
+"""The number of digits at the end of an id that has a pattern."""
+
 CREATED_AT: Final = "2026-01-01T00:00:00Z"
 """The timestamp of each object. Reading the clock would turn some pruning rules off."""
 
+_DIGITS_MAX: Final = 100
+_FIRST_CHOSEN: Final = 1_000_000
+_UUID_START: Final = "00000000-0000-4000-8000-"
 _LITERAL: Final = re.compile(r"'([^']+)'|\"([^\"]+)\"|([\w.+-]+@[\w.-]+)")
 """The search term of a query in an unknown language: a quoted text or an email address."""
 
@@ -55,12 +65,42 @@ def as_uuid(number: str) -> str:
     return str(UUID(int=int(number), version=4))
 
 
+class IdForm(NamedTuple):
+    """How a service spells its ids: as numbers, as UUIDs, or as a prefix and `NUMBER_WIDTH` digits."""
+
+    prefix: str | None = None
+    is_uuid: bool = False
+
+    def spell(self, number: int) -> str:
+        """Return the id with a number."""
+        if self.is_uuid:
+            return as_uuid(str(number))
+        return str(number) if self.prefix is None else f"{self.prefix}{number:0{NUMBER_WIDTH}}"
+
+
+@lru_cache(maxsize=4096)
+def number_of(object_id: str) -> int:
+    """Return the number in an id of any `IdForm`. One that a client has chosen gets a number of its own."""
+    if object_id.isdecimal() and len(object_id) < _DIGITS_MAX:
+        return int(object_id)
+    if object_id.startswith(_UUID_START) and re.fullmatch("[0-9a-f]{12}", object_id[len(_UUID_START) :]):
+        return int(object_id[len(_UUID_START) :], 16)
+    digits = re.search(f"(?<=.)0[0-9]{{{NUMBER_WIDTH - 1}}}$", object_id)
+    if digits is not None:
+        return int(digits[0])
+    return _FIRST_CHOSEN + crc32(object_id.encode(errors="replace")) % (9 * _FIRST_CHOSEN)
+
+
 _SEEDS_BY_UUID: Final = {as_uuid(seed_id): seed_id for seed_id in SEED_IDS}
+_PADDED_SEED: Final = re.compile(rf"\S*0{{{NUMBER_WIDTH - 3}}}({'|'.join(SEED_IDS)})")
 
 
 def seed_id_of(value: str) -> str:
-    """Return the id of a first object, which a client may also name by a UUID. Any other value is kept."""
-    return _SEEDS_BY_UUID.get(value, value)
+    """Return the id of a first object, which a client may name in any `IdForm`. Any other value is kept."""
+    if value in _SEEDS_BY_UUID:
+        return _SEEDS_BY_UUID[value]
+    found = _PADDED_SEED.fullmatch(value)
+    return value if found is None else found[1]
 
 
 def selected(objects: Sequence[Record], fields: Mapping[str, Any]) -> list[Record]:

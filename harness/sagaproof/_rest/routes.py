@@ -6,9 +6,10 @@ import re
 from collections.abc import Sequence
 from enum import Enum, auto
 from functools import lru_cache
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias
 from urllib.parse import unquote
 
+from sagaproof._rest.objects import UNKNOWN_ID
 from sagaproof._wire.suggestions import looks_like_id
 from sagaproof._wire.url_credentials import path_tokens
 from sagaproof._words import (
@@ -83,6 +84,16 @@ def collection_of(segment: str) -> str:
     return "_".join([*first, singular(last)])
 
 
+Words: TypeAlias = tuple[str, ...]
+
+
+@lru_cache(maxsize=4096)
+def own_words(name: str, collection: str) -> Words:
+    """Return the words of a field or a parameter without its collection: `gid` of a task's `task_gid`."""
+    words = words_of(name)
+    return tuple(word for word in words if singular(word) not in collection.split("_")) or tuple(words)
+
+
 def segments_of(path: str) -> list[str]:
     """Split a path into its decoded segments."""
     return [unquote(segment) for segment in path.split("/") if segment]
@@ -120,7 +131,8 @@ def route_of(method: str, path: str, are_ids: tuple[bool, ...] | None = None) ->
 
 def _guess_ids(method: str, segments: Sequence[str]) -> list[bool]:
     flags = [
-        index > 0 and looks_like_id(segment, list(segments[:index])) for index, segment in enumerate(segments)
+        index > 0 and (segment == UNKNOWN_ID or looks_like_id(segment, list(segments[:index])))
+        for index, segment in enumerate(segments)
     ]
     # In `DELETE /tags/vip`, only the method shows that the last word is an id.
     if method in {"PUT", "PATCH", "DELETE"} and len(segments) > 1 and is_plural(segments[-2]):

@@ -503,7 +503,11 @@ def _check_errors(errors: object, where: str) -> None:
 
 
 def _check(spec: ObservedService) -> None:
-    where = f"observed service {spec.name!r}"
+    check_service(spec, f"observed service {spec.name!r}")
+
+
+def check_service(spec: ObservedService, where: str) -> None:
+    """Raise `UsageError` if the parts of a declaration do not fit together."""
     _check_errors(spec.errors, where)
     if spec.is_http and isinstance(spec.target, str) and spec.variable is None:
         Address.parse(spec.target)

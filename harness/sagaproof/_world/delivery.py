@@ -15,7 +15,8 @@ class Undone(NamedTuple):
     """The step that an observed service has matched with an undo, by the key of its row.
 
     `row` is None if the step had no effect. `amount` and `out_of` are as in `Effect`. `others` are as in
-    `Binding`. `further_rows` are those of the other steps that it undoes, if it has a list of ids.
+    `Binding`. `further_rows` are those of the other steps that it undoes, if it has a list of ids. A fake
+    knows the `effect` itself, and gives its id in place of a row.
     """
 
     row: str | None
@@ -23,6 +24,7 @@ class Undone(NamedTuple):
     out_of: Amount | None = None
     others: tuple[int, ...] = ()
     further_rows: tuple[str, ...] = ()
+    effect: int | None = None
 
 
 class Delivery(NamedTuple):

@@ -199,6 +199,9 @@ class World:
         """Return the effect that a call is meant to undo, before the call is applied."""
         if FORWARDED in operation.traits and not operation.is_update:
             return delivery.undoes and self._bind_step(operation.system, delivery.undoes)
+        if delivery.undoes is not None and delivery.undoes.effect is not None:
+            step = self.standing.effects[delivery.undoes.effect]
+            return Binding(step.call, step.id, is_named=operation.is_update)
         if operation.restores is None or operation.restores[1] != ANY_FIELD:
             return self.standing.bind(operation, delivery.args)
         system, table = self.systems[operation.system], operation.restores[0]
