@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 import warnings
 from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, nullcontext
 from typing import TYPE_CHECKING, Any, Final
 
@@ -35,9 +36,11 @@ def simplest_text(limits: Mapping[str, Any]) -> str | None:
 
     schema = {name: limits[name] for name in ("pattern", "minLength", "maxLength") if name in limits}
     try:
-        with warnings.catch_warnings():
+        # Hypothesis refuses to start inside a test with `@given`, unless that is in another thread.
+        with warnings.catch_warnings(), ThreadPoolExecutor(1) as pool:
             warnings.simplefilter("ignore")  # about patterns that Python reads otherwise than JavaScript
-            return str(simplest(from_schema({"type": "string", **schema}), lambda _: True))
+            strategy = from_schema({"type": "string", **schema})
+            return str(pool.submit(simplest, strategy, lambda _: True).result())
     except Exception:  # noqa: BLE001  # the generator has no common class for a schema that it cannot use
         return None
 

@@ -577,6 +577,7 @@ def ends_period(name: str) -> bool:
 # The paths and fields of a REST API
 
 
+@lru_cache(maxsize=4096)
 def is_plural(name: str) -> bool:
     """Whether a segment of a path ends with a plural, as `line_items` does and `address` does not."""
     last = (words_of(name) or [""])[-1]
@@ -633,6 +634,7 @@ def is_alert(name: str) -> bool:
     return _has(name, "alert slack pager(duty)? opsgenie incident escalat(e|ion) (web)?hook")
 
 
+@lru_cache(maxsize=4096)
 def is_undo(name: str) -> bool:
     """Whether a route is named like one that takes something back."""
     verbs = "delete cancel(l?ation)? refund release rever(t|se|sal) undo void remove roll_back restore revoke"
@@ -674,6 +676,7 @@ def is_question(name: str) -> bool:
     return re.match(r"(can|check(?! (out|in)\b)|has|is|validate) ", _spaced(name)) is not None
 
 
+@lru_cache(maxsize=4096)
 def is_idempotency_key(name: str) -> bool:
     """Whether a header or a field of a request is one. Unlike in a tool, a plain `key` is none."""
     return _has(name, r"idempoten\w* pay_pal_request_id client_(request_)?token deduplication_id")

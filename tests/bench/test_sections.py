@@ -58,6 +58,16 @@ def test_the_floor_is_compared_with_whole_runs_of_the_same_calls():
     assert not verdicts.violations
 
 
+def test_the_rest_fake_is_compared_on_the_same_calls():
+    figures, _ = measured("rest-fake", rounds=1, runs=2)
+
+    with module_of("rest-fake").judged_runs() as once:
+        history, verdicts = once()
+    assert figures.keys() == {"bundled", "rest", "documented"}
+    assert (len(history.calls), len(history.effects)) == (len(module_of("floor").REQUESTS), 4)
+    assert not verdicts.violations
+
+
 def test_every_kind_of_existing_test_is_timed_both_ways():
     figures, _ = measured("existing-tests", rounds=1)
 

@@ -6,15 +6,11 @@ from uuid import UUID
 import pytest
 import yaml
 from tests.messages import raises_message
-from tests.rest.support import HTTP, URL, effects, send, serving
+from tests.rest.support import HTTP, URL, effects, returning, send, serving
 
 from sagaproof import rest
 from sagaproof._rest import openapi
 from sagaproof.errors import UsageError
-
-
-def returning(schema, status="200"):
-    return {"responses": {status: {"content": {"application/json": {"schema": schema}}}}}
 
 
 def to(name):
@@ -122,6 +118,9 @@ BROKEN = {
     "no paths": ("openapi: 3.1.0", "no paths"),
     "deep": ("a:\n" + "- " * 500 + "x", "nested deeper"),
     "aliases": (ALIASES, "5,000,000"),
+    "cycle": ("a: &a [*a]", "line 1"),
+    "list as key": ("openapi: 3.1.0\n[a]: b", "line 1"),
+    "two documents": ("a: 1\n---\nb: 2", "several"),
     "code": ("a: !!python/object/apply:os.getcwd []", "python/object"),
 }
 
@@ -141,3 +140,39 @@ def test_an_oversized_document_is_refused(tmp_path, monkeypatch):
     (tmp_path / "shop.json").write_text(json.dumps(DOCUMENT) + " " * 1024 * 1024)
     with raises_message(UsageError, "1 MiB"), serving(rest(URL, openapi=tmp_path / "shop.json")):
         pass
+
+
+@pytest.mark.parametrize(
+    "text", ['{"a": [' + "[], " * 20 + "[]]}", "a:\n" + "- x\n" * 20], ids=["json", "yaml"]
+)
+def test_a_document_with_too_many_values_is_refused(tmp_path, monkeypatch, text):
+    monkeypatch.setattr("sagaproof._rest.openapi_file._NODES_MAX", 10)
+    (tmp_path / "shop.txt").write_text(text)
+    with pytest.raises(UsageError, match="limit of 10"), serving(rest(URL, openapi=tmp_path / "shop.txt")):
+        pass
+
+
+def test_yaml_has_the_values_of_version_1_2(tmp_path):
+    (tmp_path / "shop.yaml").write_text("""
+openapi: 3.0.0
+paths: {/a: {}}
+base: &base {a: 1, b: 2}
+merged: {<<: *base, b: 3}
+values: [on, NO, 12:30, 007, 2026-01-01, "1", !!str 2, 3, -1.5, 1e3, true, ~]
+""")
+    content, _ = openapi.load(tmp_path / "shop.yaml")
+    assert content["merged"] == {"a": 1, "b": 3}
+    assert content["values"] == [
+        "on",
+        "NO",
+        "12:30",
+        "007",
+        "2026-01-01",
+        "1",
+        "2",
+        3,
+        -1.5,
+        1000,
+        True,
+        None,
+    ]

@@ -98,15 +98,16 @@ class RestDialect:
         operation = order.operations[0]
         if self.fake.declare(*order.operations) or operation.full not in self.world().operations:
             self.world().declare(self.fake.operations().values())
-        args = {**self._with_own_ids(parameters), **_arguments(order, fields, f"{method} {path}")}
+        args = _arguments(order, fields, f"{method} {path}")
         if declared is None:
             order = self._undos.by_convention(order)
             if GUESSED in operation.traits:
                 self._guesses.note_action(order, args, self.effects_of_run())
         elif operation.writes:
-            order = self._undos.as_declared(
-                order, declared, {**args, **self._with_own_ids(parameters)}, self._writes
-            )
+            parameters = self._with_own_ids(parameters)
+            order = self._undos.as_declared(order, declared, {**args, **parameters}, self._writes)
+            # `id` is the reference of the call's own object, which in `/orders/{id}/holds` it is not.
+            args = {name: value for name, value in parameters.items() if name != "id"} | args
         refusal = _refusal(order, given, match, has_body=bool(request.body), is_declared=declared is not None)
         undoes = None if order.step is None else Undone(None, effect=order.step.id)
         return Delivery(

@@ -149,9 +149,11 @@ class BodyForm:
 
     def _fitted(self, node: object, value: Any, depth: int) -> Any:
         """Return a value as a schema wants it, or None if it does not fit."""
-        first = self._schemas.flat(node)
-        if depth > _DEPTH_MAX:
+        if value is None or depth > _DEPTH_MAX:
             return None
+        first = self._schemas.flat(node)
+        if type(value) in {str, int} and accepts(first, value):  # most values, so this saves time
+            return value
         if isinstance(value, dict):
             is_object = accepts(self._schemas.best_option(node, value), value)
             return self._object(node, value, depth) if is_object else None
@@ -161,10 +163,9 @@ class BodyForm:
                 return self._list(schema, value, depth)
             if accepts(schema, value):
                 return value
-        if isinstance(value, str) and value.isdecimal():  # the id of another object, or a number from a form
-            converted = self._values.id_in(first, value)
-            return converted if accepts(first, converted) else None
-        return None
+        is_number = isinstance(value, str) and value.isdecimal()  # another object's id, or from a form
+        converted = self._values.id_in(first, value) if is_number else None
+        return converted if accepts(first, converted) else None
 
     def _list(self, schema: Schema, values: list[Any], depth: int) -> list[Any] | None:
         items = (self._fitted(schema.get("items"), one, depth + 1) for one in values)

@@ -181,13 +181,13 @@ class RestFake(System):
 
     def _update(self, route: Route, fields: Record) -> Record:
         row, key = self.row(route.collection, route.id), f"{route.collection}/{route.id}"
-        empty = _first_row(route.collection, {"id": route.id})
+        empty = {**_first_row(route.collection, {"id": route.id}), "_parents": route.parents}
         is_absent = row is None or row["_state"] == "deleted"
         if row is None and route.id == singleton_id(route):
             self.objects.rows[key] = empty
         elif is_absent and route.text.startswith("PUT") and _may_be_chosen(route.id):
             key = key if row is None else self._key_of(row)
-            return self.objects.put(key, {**empty, **fields, "id": route.id, "_parents": route.parents})
+            return self.objects.put(key, {**empty, **fields, "id": route.id})
         return self._patch(route, fields)
 
     def _record(self, order: Order) -> Record:

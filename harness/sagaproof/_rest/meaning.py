@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any, Final
 
 from sagaproof._rest.declaration import RestService
@@ -37,6 +38,7 @@ class Meanings:
     def __init__(self, service: RestService, fake: RestFake, document: Document | None) -> None:
         self._fake = fake
         self._document = document
+        self._has_key = service.routes.key is not None
         # An update of a mock has a second endpoint for its undos, which the fake has no need of.
         endpoints = [one for one in endpoints_of(service.routes) if not one.operation.alias_of]
         self._declared = sorted(endpoints, key=lambda one: len(one.route.parameters))
@@ -149,6 +151,8 @@ class Meanings:
         )
         is_guess = method == "POST" and stated is None
         operations = operations_for(self._fake.name, name, route, order.act, is_guess=is_guess)
+        if self._has_key:
+            operations = tuple(replace(one, keyed=one.writes) for one in operations)
         return order._replace(operations=operations)
 
     def _order_of(self, route: Route, fields: Fields, *, is_recorded: bool) -> Order:

@@ -160,7 +160,7 @@ class Endpoint:
         verbs = [verb for verb in map(verb_of, words_of(self._name)) if verb]
         if verbs[:1] == ["update"]:
             return Kind.UPDATE if len(verbs) == 1 else None  # `updateOrCreateInvoices` may do either
-        if self._may_create or verbs == ["create"]:
+        if self._may_create or (words_of(self._name)[:1] == ["create"] and "update" not in verbs):
             return Kind.CREATE
         if verbs and all(effect_of(verb) is Effect.READ for verb in verbs):
             return Kind.LIST

@@ -84,7 +84,7 @@ def _operations_for(system: str, name: str, route: Route, act: Act, is_guess: bo
         if (shown_name := redacted_name(name, tokens)) != name:
             more["shown_name"] = shown_name
         traits = frozenset([GUESSED, MAY_READ] if may_read else [GUESSED]) if is_guess else frozenset()
-        # Whether the real service takes a key is not known, so no advice or check may rely on one.
+        # Unless the user declares a key, no advice or check may rely on one.
         return Operation(system, name, cls, keyed=False, vendor=_vendor(system, text), traits=traits, **more)
 
     if act is Act.READ:

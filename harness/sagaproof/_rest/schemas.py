@@ -61,7 +61,7 @@ class Schemas:
     def _flattened(self, node: object, option: int, depth: int) -> Schema:
         schema = dict(self.resolved(node))
         options = as_sequence(schema.get("oneOf") or schema.get("anyOf"))
-        others = [one for one in options if one != _NULL]
+        others = [one for one in options if one != _NULL] or list(options)
         kinds = as_sequence(schema.get("type"))
         has_null = schema.get("type") == "null" or "null" in kinds or len(others) < len(options)
         is_nullable = has_null or schema.get("nullable") is True

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, Final
+from typing import Final
 
 from sagaproof._model.effect import Change, Effect, Record, agree
 from sagaproof._model.field_paths import read_path
-from sagaproof._rest.fake import RestFake, has_ended, has_own_fields
+from sagaproof._rest.fake import RestFake, has_ended, has_own_fields, singleton_id
 from sagaproof._rest.meaning import link_to
 from sagaproof._rest.operations import cancels_object
 from sagaproof._rest.orders import Act, Order
-from sagaproof._rest.routes import Kind
+from sagaproof._rest.routes import Kind, Route
 from sagaproof._wire.declarations import Write
 from sagaproof._wire.endpoints import Endpoint, link_of
 from sagaproof._wire.normalize import leaves
@@ -69,8 +69,7 @@ class Undos:
     def _opposite_of(self, order: Order) -> Effect | None:
         """Return the step that an action is named against: `addTag` for `removeTag`, `lock` for `unlock`."""
         route = order.route
-        target = (route.collection, route.id) if route.id else route.parents[-1]
-        verb = route.verb or route.segment
+        target, verb = _target_of(route), route.verb or route.segment
         for effect in reversed(self._effects()):
             if _are_opposites(self._fake.last_segment(effect.operation), verb) and agree(
                 effect.args, order.fields
@@ -109,8 +108,10 @@ class Undos:
         """Return a declared order with the steps that it undoes and replaces. `writes` are by operation."""
         if endpoint.write is not None and endpoint.write.replaces:
             earlier = {name: one for name, one in writes.items() if one.route == endpoint.write.replaces}
-            order = order._replace(replaced=self._named_step(earlier, endpoint, args))
-        step = self._named_step({name: writes[name] for name in endpoint.operation.undoes}, endpoint, args)
+            order = order._replace(replaced=self._named_step(earlier, order, endpoint, args))
+        step = self._named_step(
+            {name: writes[name] for name in endpoint.operation.undoes}, order, endpoint, args
+        )
         if step is None:
             return self._with_state(order) if order.operations[0].restores else order
         if Terms.of(order.fields).amounts.keys() & Terms.of(step.args).amounts.keys():
@@ -125,31 +126,41 @@ class Undos:
             return order._replace(step=step)
         return order._replace(act=Act.REVERT, step=step)
 
-    def _named_step(self, writes: Mapping[str, Write], undo: Endpoint, args: Record) -> Effect | None:
+    def _named_step(
+        self, writes: Mapping[str, Write], order: Order, undo: Endpoint, args: Record
+    ) -> Effect | None:
         """Return the step among some writes that a request names. One that is still in place comes first."""
         effects = self._effects() if writes else ()
         steps = [one for one in effects if one.operation in writes]
-        named = [step for step in steps if _names(args, undo, step, writes[step.operation])]
+        named = [step for step in steps if _names(order.route, args, undo, step, writes[step.operation])]
         undone = {one.undoes for one in effects if one.operation == undo.operation.name}
         return max(
             named, key=lambda step: (agree(step.args, args), step.id not in undone, step.id), default=None
         )
 
 
-def _names(args: Record, undo: Endpoint, step: Effect, write: Write) -> bool:
-    """Return whether the arguments of a request name a step, as `by=` and `ref=` say or else by any id."""
+def _names(route: Route, args: Record, undo: Endpoint, step: Effect, write: Write) -> bool:
+    """Return whether a request names a step, as `by=` and `ref=` say or else by any of its ids."""
     link = link_of(write, undo.route)
-    ids: set[Any] = {change.after["id"] for change in step.changes if change.after}
-    ids.add(step.ref)
-    for path in (write.ref, link):
-        if isinstance(path, str):
-            ids.add(read_path(step.args, path) if isinstance(read_path(step.args, path), str | int) else None)
-    references = {str(one) for one in ids if one is not None}
-    if link is not None:
-        return str(read_path(args, link)) in references
-    if any(value in references for _, value in leaves(args)):
+    rows = [change.after for change in step.changes if change.after]
+    chosen = (read_path(step.args, path) for path in (write.ref, link) if isinstance(path, str))
+    references = {str(one) for one in (step.ref, *chosen, *(row["id"] for row in rows)) if one is not None}
+    if link is not None and str(read_path(args, link)) in references:
         return True
-    return agree(step.args, args) and (bool(step.args.keys() & args.keys()) or not args)
+    if link is None and any(value in references for _, value in leaves(args)):
+        return True
+    if write.by is not None or not agree(step.args, {name: args[name] for name in args if name != "id"}):
+        return False
+    if link is not None:  # `POST /orders/7/release` after `POST /orders/7/holds`
+        return any(_target_of(route) in row["_parents"][-1:] for row in rows)
+    return Terms.of(args).names.keys() <= Terms.of(step.args).names.keys()
+
+
+def _target_of(route: Route) -> tuple[str, str] | None:
+    """Return the collection and the id of the last object in a path."""
+    if route.id and route.id != singleton_id(route):
+        return route.collection, route.id
+    return route.parents[-1] if route.parents else None
 
 
 def _begins(change: Change) -> bool:

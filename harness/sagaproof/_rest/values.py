@@ -51,14 +51,17 @@ class Values:
 
     def _patterns_in(self, content: Schema) -> list[Limits]:
         """Return the limits of the required fields and the ids for which only a generator has a value."""
+        nodes = list(_containers_in(content))
+        # One part of an `allOf` may require a field of another.
+        required = {str(name) for node in nodes for name in as_sequence(node.get("required"))}
+        needed = [node.get("items") for node in nodes if node.get("minItems")]
+        for node in nodes:
+            fields = as_mapping(node.get("properties")).items()
+            needed += [inner for name, inner in fields if name in required or may_hold_id(str(name))]
         found: dict[Limits, None] = {}
-        for node in _objects_in(content):
-            required = as_sequence(node.get("required"))
-            for name, inner in as_mapping(node.get("properties")).items():
-                if name in required or may_hold_id(str(name)):
-                    schema = self._schemas.flat(inner)
-                    if "pattern" in schema and not any(accepts(schema, one) for one in _stated(schema)):
-                        found[schema["limits"]] = None
+        for schema in map(self._schemas.flat, needed):
+            if "pattern" in schema and not any(accepts(schema, one) for one in _stated(schema)):
+                found[schema["limits"]] = None
         return list(islice(found, _PATTERNS_MAX))
 
     def emptiest(self, schema: Schema) -> Any:
@@ -80,7 +83,7 @@ class Values:
         kind = schema.get("type")
         if _has_default(schema):
             return _Made(schema["default"])
-        if schema["nullable"] and name:
+        if kind == "null" or (schema["nullable"] and name):
             return _Made(None)
         if kind in {"boolean", "integer", "number", "string"} or "enum" in schema or "const" in schema:
             return _Made(self._scalar(schema, name))
@@ -139,8 +142,8 @@ class Values:
         return object_id if accepts(schema, object_id) else self.id_form(schema).spell(number_of(object_id))
 
 
-def _objects_in(content: Schema) -> Iterator[Schema]:
-    """Yield the mappings in a document that have properties. YAML may refer to one many times."""
+def _containers_in(content: Schema) -> Iterator[Schema]:
+    """Yield the schemas of the objects and lists in a document. YAML may refer to one many times."""
     pending: list[Any] = [content]
     seen: set[int] = set()
     while pending:
@@ -149,7 +152,7 @@ def _objects_in(content: Schema) -> Iterator[Schema]:
             seen.add(id(node))
             children = node.values() if isinstance(node, dict) else node
             pending += [child for child in children if child and isinstance(child, dict | list)]
-            if isinstance(node, dict) and "properties" in node:
+            if isinstance(node, dict) and not node.keys().isdisjoint(("properties", "required", "items")):
                 yield node
 
 
