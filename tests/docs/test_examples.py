@@ -12,7 +12,7 @@ from tests.messages import assert_any_message
 from tests.rest.support import serving
 from tests.snapshot import require_kept
 
-from sagaproof import rest
+from sagaproof import rest, write
 
 integration = pytest.mark.integration
 
@@ -134,7 +134,7 @@ def test_the_fragments_of_the_rest_guide(page, tmp_path, monkeypatch):
     with serving(rest("https://api.helpdesk.example")) as world:
         world.helpdesk.add("tickets", subject="Late")
         for fragment in fragments:
-            exec(fragment, {"rest": rest, "world": world})
+            exec(fragment, {"rest": rest, "write": write, "world": world})
         assert [one["email"] for one in world.helpdesk.all("customers")] == ["kim@acme.test"]
 
 

@@ -1,5 +1,8 @@
 """What a request does is taken from the OpenAPI document before the conventions."""
 
+from contextlib import suppress
+
+import httpx
 import pytest
 from tests.messages import assert_message
 from tests.rest.support import (
@@ -15,7 +18,8 @@ from tests.rest.support import (
     with_fields,
 )
 
-from sagaproof import rest, write
+from sagaproof import explore, rest, write
+from sagaproof.machine import replay
 
 NEW = returning(with_fields("id"), "201")
 OK = returning(with_fields("id"))
@@ -218,3 +222,17 @@ def test_an_optional_body_may_be_omitted(shop, is_required, status):
     body = {"required": is_required, "content": {"application/json": {"schema": with_fields("reason")}}}
     with shop({"/orders/{id}/cancel": {"post": OK | {"requestBody": body}}}):
         assert HTTP.post("/orders/101/cancel").status_code == status
+
+
+def test_a_kept_test_still_fails_a_request_that_the_document_gives_another_name(tmp_path):
+    paths = {"/invoices": {"put": OK | {"operationId": "createInvoices"}}}
+
+    @explore(systems=[rest(URL, openapi=document(tmp_path, paths))], level="basic")
+    def test():
+        with suppress(httpx.TransportError):
+            return send("PUT", "/invoices", total=1) and "completed"
+        return send("PUT", "/invoices", total=1) and "completed"
+
+    with pytest.raises(AssertionError, match="duplicate-write") as raised:
+        replay(test, "shop.update_invoice.1=lost")
+    assert "shop.create_invoice.1=lost" in raised.value.__notes__[0]

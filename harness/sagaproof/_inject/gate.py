@@ -500,6 +500,7 @@ class Gate:
             sets=delivery.sets,
             beside=beside,
             cancelled=self._siblings.cancelled(beside, saga),
+            formerly=delivery.formerly,
         )
         # A live run chooses its fault by the event, so that has to be built first.
         if fault is None and self._adds_fault(point, called):

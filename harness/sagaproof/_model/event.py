@@ -40,6 +40,7 @@ class Called(NamedTuple):
     `callers` continues the `site` with the lines further out in the user's code, for reports only.
 
     `resembles` has the `n` of each unconfirmed call with the same arguments that this call does not retry.
+    `formerly` is the operation under which the plans of 0.3.0 have the call, if that is another one.
 
     `sets` has the values that an update or a commit asks for. In the phase `undo`, one without `undoes` is a
     mark (see `updates/judge.py`).
@@ -70,6 +71,7 @@ class Called(NamedTuple):
     sets: tuple[FieldChange, ...] = ()
     beside: tuple[Point, ...] = ()
     cancelled: tuple[Point, ...] = ()
+    formerly: str = ""
 
     @property
     def is_keyed_by_activity(self) -> bool:

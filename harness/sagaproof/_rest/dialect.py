@@ -110,9 +110,9 @@ class RestDialect:
             args = {name: value for name, value in parameters.items() if name != "id"} | args
         refusal = _refusal(order, given, match, has_body=bool(request.body), is_declared=declared is not None)
         undoes = None if order.step is None else Undone(None, effect=order.step.id)
-        return Delivery(
-            operation.name, args, key, request=Decoded(order, given, refusal, elsewhere), undoes=undoes
-        )
+        formerly = order.former_name and f"{self.fake.name}.{order.former_name}"
+        decoded = Decoded(order, given, refusal, elsewhere)
+        return Delivery(operation.name, args, key, request=decoded, undoes=undoes, formerly=formerly)
 
     def _match(self, request: RestRequest) -> Match | None:
         if self._document is None:

@@ -12,6 +12,7 @@ from sagaproof._rest.fake import RestFake, singleton_id
 from sagaproof._rest.objects import seed_id_of
 from sagaproof._rest.openapi import Document, Match
 from sagaproof._rest.operations import (
+    READ,
     adds_part,
     cancels_object,
     declared_operation,
@@ -153,7 +154,10 @@ class Meanings:
         operations = operations_for(self._fake.name, name, route, order.act, is_guess=is_guess)
         if self._has_key:
             operations = tuple(replace(one, keyed=one.writes) for one in operations)
-        return order._replace(operations=operations)
+        former = READ if usual.kind in _READS else name_of(usual)
+        return order._replace(
+            operations=operations, former_name="" if former == operations[0].name else former
+        )
 
     def _order_of(self, route: Route, fields: Fields, *, is_recorded: bool) -> Order:
         if route.kind in _READS:

@@ -38,6 +38,7 @@ class Order(NamedTuple):
         new_id: The id of a new object, if the request chooses it.
         id_form: How the id of a new object is spelt otherwise.
         is_unlisted: Whether the new object has no address but in the collection of its parent.
+        former_name: The name that its words suggest, if its operation has another.
     """
 
     act: Act
@@ -50,6 +51,7 @@ class Order(NamedTuple):
     new_id: str = ""
     id_form: IdForm = IdForm()
     is_unlisted: bool = False
+    former_name: str = ""
 
     @property
     def returns_record(self) -> bool:

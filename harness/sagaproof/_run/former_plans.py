@@ -1,7 +1,8 @@
-"""Translate a plan that release 0.2.0 or an earlier one has written into a kept test.
+"""Translate a plan that an earlier release has written into a kept test.
 
-Those releases took each update with the arguments of a failed one for its retry, even a compensation. It
-shared that call's number and lasting fault. A plan has no version, so a kept test runs it in both senses.
+Up to 0.2.0, each update with the arguments of a failed one was its retry, even a compensation. It shared that
+call's number and lasting fault. In 0.3.0, a request to a REST fake was named by its words, even if its
+document says that it does something else. A plan has no version, so a kept test runs it in both senses.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ def former_meaning(
 
     `replayed` is the run of `plan`, or None if it does not apply.
     """
-    if replayed is not None and not any(event.resembles for event in replayed.of(Called)):
+    if replayed is not None and not any(event.resembles or event.formerly for event in replayed.of(Called)):
         return None
     translated = EMPTY
     with suppress(NotInjected):
@@ -48,8 +49,8 @@ def explaining(plan: str, translated: Plan) -> Iterator[None]:
         yield
     except AssertionError as failure:
         failure.add_note(
-            f"The plan {plan} also stands for {translated}, because sagaproof 0.2.0 counted an update with "
-            "the arguments of a failed one as its retry."
+            f"The plan {plan} also stands for {translated}, because an earlier release of sagaproof "
+            "counted or named these calls otherwise."
         )
         raise
 
@@ -58,6 +59,7 @@ def explaining(plan: str, translated: Plan) -> Iterator[None]:
 class _FormerCall:
     """The attempts that used to be one call. Its `injection` hits `left` more of them."""
 
+    operation: str
     n: int
     attempts: int = 0
     has_succeeded: bool = False
@@ -79,8 +81,9 @@ def _placements(plan: Plan, history: History) -> Iterator[tuple[Injection, Injec
                 if still_open:
                     calls[address] = still_open[0]
                 else:
-                    counts[operation] += 1
-                    calls[address] = _FormerCall(counts[operation])
+                    name = event.formerly or operation
+                    counts[name] += 1
+                    calls[address] = _FormerCall(name, counts[name])
             yield from _count_attempt(calls[address], event.point, planned)
         elif isinstance(event, Responded) and event.point[:2] in calls:
             calls[event.point[:2]].has_succeeded |= event.ok
@@ -93,7 +96,7 @@ def _count_attempt(
 ) -> Iterator[tuple[Injection, Injection]]:
     """Count the attempt at a point, and yield its fault unless it inherits that from its own call."""
     call.attempts += 1
-    starting = planned.get(point._replace(n=call.n, attempt=call.attempts))
+    starting = planned.get(point._replace(operation=call.operation, n=call.n, attempt=call.attempts))
     if starting is not None:
         call.injection, call.left = starting, starting.times
     if call.injection is None or call.left == 0:

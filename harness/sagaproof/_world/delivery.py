@@ -37,7 +37,8 @@ class Delivery(NamedTuple):
     `has_default_retries`: the client retries, although nobody configured it to.
     `accepted` is the number of entries in `args` if a batch has lost its others to a fault. `credentials`
     and `sets` are as in `Called`. `undoes` is the step that an observed service expects the call to take
-    back. `objects` are the aliases of the random ids in the request, which `args` may mask.
+    back. `objects` are the aliases of the random ids in the request, which `args` may mask. `formerly` is as
+    in `Called`.
     """
 
     operation: str
@@ -54,6 +55,7 @@ class Delivery(NamedTuple):
     sets: tuple[FieldChange, ...] = ()
     undoes: Undone | None = None
     objects: frozenset[str] = frozenset()
+    formerly: str = ""
 
 
 class Emission(NamedTuple):
