@@ -121,6 +121,13 @@ def test_a_request_that_the_document_lacks_is_named_once(shop):
     assert_message(note, "POST /v3/orders", "/api/v2/orders")
 
 
+def test_an_undo_that_the_document_lacks_is_always_named(shop):
+    with shop({"/orders": {"post": NEW}}) as world:
+        send("GET", "/users")
+        send("DELETE", f"/orders/{send('POST', '/orders')['id']}")
+        assert "DELETE /orders/{id}" in notes(world)[1]
+
+
 def test_a_method_that_the_path_lacks_is_refused_unless_it_is_declared(shop):
     paths = {"/payments/{id}": {"get": OK, "put": OK}}
     with shop(paths) as world:

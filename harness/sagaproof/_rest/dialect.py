@@ -87,8 +87,6 @@ class RestDialect:
             return self.shaping.response(given, f"{method} {path}", 200, token_body(origin))
         match = self._match(given)
         route = self._meanings.route(method, path, match, declared)
-        if match is None and declared is None:
-            self._guesses.note_undocumented(route)
         fields = self._with_own_ids(_unwrapped(given.fields, route))
         fields = {name: value for name, value in fields.items() if name not in OWN_FIELDS}
         key = self._keys.take(fields, request, route, match, declared)
@@ -101,6 +99,8 @@ class RestDialect:
         args = _arguments(order, fields, f"{method} {path}")
         if declared is None:
             order = self._undos.by_convention(order)
+            if match is None:
+                self._guesses.note_undocumented(order)
             if GUESSED in operation.traits:
                 self._guesses.note_action(order, args, self.effects_of_run())
         elif operation.writes:

@@ -36,9 +36,10 @@ class Guesses:
                 "may not hold for the real service. Correct a route with writes=, reads= or key= of rest()"
             )
 
-    def note_undocumented(self, route: Route) -> None:
-        """Name the first request that the document lacks."""
-        if self._document is not None and not self._has_undocumented:
+    def note_undocumented(self, order: Order) -> None:
+        """Name the first request that the document lacks, and each such undo."""
+        route = order.route
+        if self._document is not None and (not self._has_undocumented or order.step is not None):
             self._has_undocumented = True
             self._note(
                 f"the OpenAPI document of {self._service} has no {route.text}, so such requests follow "
