@@ -45,6 +45,14 @@ def test_removing_a_tag_from_a_contact_leaves_the_tag(world, member):
     assert HTTP.get("/tags/102").is_success
 
 
+@pytest.mark.parametrize("path", ["/users/101/email", "/charges/101/refund", "/orders/101/finalize"])
+@pytest.mark.parametrize("body", [{}, {"amount": 5}])
+def test_a_put_has_one_effect_however_often_it_is_sent(world, path, body):
+    send("PUT", path, **body)
+    send("PUT", path, **body)
+    assert len(effects(world)) == 1
+
+
 def test_each_object_has_its_own_singleton(world):
     send("PUT", "/users/101/address", city="Lund")
     assert "city" not in send("GET", "/users/102/address")
@@ -92,6 +100,7 @@ CANCEL, REOPEN = (("PATCH", "/orders/{}", {"status": status}) for status in ("ca
 READ = ("GET", "/orders/101", {})
 ADD_A, ADD_B = (("POST", "/orders/{}/addTag", {"tag": tag}) for tag in "ab")
 REMOVE_A, REMOVE_B = (("POST", "/orders/{}/removeTag", {"tag": tag}) for tag in "ab")
+LOCK = ("PUT", "/orders/{}/lock", {})
 PUT = ("PUT", "/holds/order-7", {"seats": 1})
 
 
@@ -111,6 +120,10 @@ PUT = ("PUT", "/holds/order-7", {"seats": 1})
         ([READ, ADD_A, ADD_B], [REMOVE_A], False),
         ([READ, ADD_A], [REMOVE_B], False),
         ([READ, REMOVE_A], [ADD_A], True),
+        ([READ, LOCK], [("DELETE", "/orders/{}/lock", {})], True),
+        ([READ, LOCK], [("PUT", "/orders/{}/unlock", {})], True),
+        ([READ, LOCK], [("PUT", "/orders/102/unlock", {})], False),
+        ([READ, LOCK], [], False),
         ([PUT], [("PUT", "/holds/order-7", {"seats": None})], True),
         ([PUT], [("PUT", "/holds/order-7", {"seats": 0})], False),
     ],

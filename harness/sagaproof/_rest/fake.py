@@ -183,9 +183,9 @@ class RestFake(System):
         row, key = self.row(route.collection, route.id), f"{route.collection}/{route.id}"
         empty = {**_first_row(route.collection, {"id": route.id}), "_parents": route.parents}
         is_absent = row is None or row["_state"] == "deleted"
-        if row is None and route.id == singleton_id(route):
-            self.objects.rows[key] = empty
-        elif is_absent and route.text.startswith("PUT") and _may_be_chosen(route.id):
+        if row is None and route.id == singleton_id(route) and fields:
+            self.objects.rows[key] = empty  # `/settings` was there all along, unlike `/gists/7/star`
+        elif is_absent and _may_create(route):
             key = key if row is None else self._key_of(row)
             return self.objects.put(key, {**empty, **fields, "id": route.id})
         return self._patch(route, fields)
@@ -339,9 +339,10 @@ def has_own_fields(row: Record) -> bool:
     return any(value is not None for name, value in row.items() if name not in _MADE_UP_FIELDS)
 
 
-def _may_be_chosen(object_id: str) -> bool:
-    """Return whether a client may have made an id up, so that a PUT creates its object."""
-    return not object_id.isdecimal() and object_id != UNKNOWN_ID
+def _may_create(route: Route) -> bool:
+    """Return whether an update makes its object if there is none, as a PUT does with an id of the client."""
+    is_chosen = not route.id.isdecimal() and route.id != UNKNOWN_ID
+    return route.id == singleton_id(route) or (is_chosen and route.text.startswith("PUT"))
 
 
 def _first_row(collection: str, fields: Record) -> Record:

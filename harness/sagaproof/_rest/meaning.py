@@ -23,7 +23,7 @@ from sagaproof._rest.operations import (
 from sagaproof._rest.orders import Act, Order
 from sagaproof._rest.routes import Kind, Route, collection_of, own_words, route_of
 from sagaproof._wire.endpoints import Endpoint, endpoints_of
-from sagaproof._words import is_message, is_plural, is_relation, is_undo, verb_of, withdraws
+from sagaproof._words import is_message, is_plural, is_relation, is_undo, withdraws
 
 _NAMED_STATE: Final = re.compile(r"/\{id\}/(\w+)/(\w+)$")
 _SELECT_FROM: Final = re.compile(r"^\s*select\s.*?\sfrom\s+(\w+)", re.IGNORECASE | re.DOTALL)
@@ -139,7 +139,7 @@ class Meanings:
         elif is_put_without_id and stated is Kind.CREATE and not _own_id(fields):
             route = sent._replace(kind=Kind.CREATE)  # as Xero's `PUT /Invoices`
             name = name_of(route)
-        elif is_put_without_id and _is_verb(sent.segment) and self._follows_object(sent):
+        elif is_put_without_id and _is_withdrawal(sent.segment) and self._follows_object(sent):
             route = _as_action(sent)  # as in `PUT /invoices/7/void`
         elif method == "POST" and self._creates(usual, stated):
             parents = (*usual.parents, (usual.collection, usual.id)) if usual.id else usual.parents
@@ -147,9 +147,10 @@ class Meanings:
         elif method == "POST" and stated is Kind.CREATE and usual.kind in _READS:
             route = sent._replace(kind=Kind.CREATE)  # a saved search
             name = name_of(route)
-        order = self._order_of(
-            route, fields, is_recorded=route.kind is Kind.ACTION and is_recorded(route, fields)
-        )
+        is_counted = route.kind is Kind.ACTION and is_recorded(route, fields)
+        order = self._order_of(route, fields, is_recorded=is_counted)
+        if method == "PUT" and order.act is Act.RECORD:
+            order = order._replace(is_once=True)
         is_guess = method == "POST" and stated is None
         operations = operations_for(self._fake.name, name, route, order.act, is_guess=is_guess)
         if self._has_key:
@@ -227,8 +228,6 @@ class Meanings:
             order = Order(Act.CREATE, sent._replace(kind=Kind.CREATE), fields)
         elif route.kind is Kind.UPDATE and not sets_values:
             order = Order(Act.RECORD, route._replace(verb="update"), fields)
-        elif route.kind is Kind.UPDATE and not fields and not self._is_link(route, fields):
-            order = Order(Act.UPDATE, route, {operation.name: True})
         else:
             order = self._order_of(route, fields, is_recorded=True)._replace(is_once=sets_values)
         return order._replace(operations=(operation,))
@@ -243,8 +242,8 @@ def _own_id(fields: Fields) -> str:
     return str(fields.get("id") or fields.get("Id") or "")
 
 
-def _is_verb(segment: str) -> bool:
-    return not is_plural(segment) and (withdraws(segment) or bool(verb_of(segment.removeprefix("un"))))
+def _is_withdrawal(segment: str) -> bool:
+    return not is_plural(segment) and (withdraws(segment) or withdraws(segment.removeprefix("un")))
 
 
 def _as_action(route: Route) -> Route:

@@ -90,7 +90,8 @@ def _parse_yaml(yaml: Any, text: str) -> Any:
     `yaml.load` would first make a node of 300 bytes for each, could not be stopped at a limit, and follows
     YAML 1.1, in which `on` is true and `12:30` is 750. OpenAPI has YAML 1.2.
     """
-    nodes, anchors = 0, {}
+    nodes = 0
+    anchors: dict[str, tuple[Any, int]] = {}
     open_ones = [_Collection(None, [], 0)]
     for event in yaml.parse(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader)):
         start, size = event, 1

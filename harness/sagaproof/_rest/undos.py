@@ -40,7 +40,8 @@ class Undos:
             return order._replace(step=self._creation_of(order))
         if cancels_object(route):
             return order._replace(step=self._creation_of(order))
-        if route.kind is not Kind.UPDATE and (step := self._opposite_of(order)) is not None:
+        may_be_verb = route.kind is not Kind.UPDATE or route.id == singleton_id(route)
+        if may_be_verb and (step := self._opposite_of(order)) is not None:
             return order._replace(act=Act.REVERT, step=step)
         return self._with_state(order) if order.act is Act.UPDATE else order
 
