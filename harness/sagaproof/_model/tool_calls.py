@@ -5,7 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Protocol, TypeVar
 
-from sagaproof._model.event import Called, Died, Event, Relayed, Responded, ToolRequested, ToolReturned
+from sagaproof._model.event import (
+    Applied,
+    Called,
+    Died,
+    Event,
+    Relayed,
+    Responded,
+    ToolRequested,
+    ToolReturned,
+)
 from sagaproof._model.history_index import Call
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._words import is_key_name
@@ -93,6 +102,21 @@ def is_requested_undo(events: Sequence[Event], undo: Call, target: Call) -> bool
         if target.started > began or has_failed(events, began, undo.started):
             return False
     return not undo.ok or _is_purpose_of(events, undo, requests.values())
+
+
+def is_requested_removal(events: Sequence[Event], call: Call) -> bool:
+    """Return whether the removal of an older object is the work of a tool call, and no reaction to a failure.
+
+    A failed look-up that the tool gets over changes nothing about that, if the model has named the object.
+    """
+    requests = requests_behind(events, call)
+    for began, request in requests.items():
+        names = words_of(request.args)
+        is_named = any(mentions(names, effect.ref) for effect in call.effects)
+        is_first_write = not any(isinstance(event, Applied) for event in events[began : call.started])
+        if has_failed(events, began, call.started) and not (is_named and is_first_write):
+            return False
+    return bool(requests)
 
 
 def _is_purpose_of(events: Sequence[Event], undo: Call, requests: Iterable[ToolRequested]) -> bool:

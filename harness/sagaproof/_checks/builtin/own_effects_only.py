@@ -11,6 +11,7 @@ from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violat
 from sagaproof._model.changes import is_gone
 from sagaproof._model.effect import Change, Effect
 from sagaproof._model.history import History
+from sagaproof._model.tool_calls import is_requested_removal
 
 _Row = tuple[str, str, str]
 
@@ -21,8 +22,8 @@ class OwnEffectsOnly(Builtin):
     The target of a compensating operation was created or changed by an earlier call of this saga, and no
     compensation deletes a row that the saga never touched. Side effects of the service on other rows, such as
     a balance or a counter, do not count. An operation that the fault-free run uses in the same way is a
-    forward step, not a compensation. In an observed service, no amount is given back for a step that had no
-    effect. Reached when a compensation was applied.
+    forward step, not a compensation, and so is a cancellation that an agent's model asks for. In an observed
+    service, no amount is given back for a step that had no effect. Reached when a compensation was applied.
     """
 
     slug = "own-effects-only"
@@ -49,7 +50,8 @@ class OwnEffectsOnly(Builtin):
         for effect in history.effects:
             if effect.undoes is None and effect.out_of is not None and effect.id not in history.shown.gone:
                 return _gave_back_unapplied(history, effect)
-            if _takes_back(history, effect) and not effect.environment and effect.full not in usual:
+            is_step = effect.full in usual or _is_requested(history, effect)
+            if _takes_back(history, effect) and not effect.environment and not is_step:
                 taken = next(_taken_from_others(history, effect, own), None)
                 if taken is not None:
                     return _reached_over(history, effect, taken)
@@ -59,6 +61,13 @@ class OwnEffectsOnly(Builtin):
 
 def _takes_back(history: History, effect: Effect) -> bool:
     return effect.undoes is not None or bool(history.operations[effect.full].undoes)
+
+
+def _is_requested(history: History, effect: Effect) -> bool:
+    """Return whether a model has asked for it. The fault-free run omits a step that it does without."""
+    if not history.asked_at or effect.undoes is not None or not _takes_back(history, effect):
+        return False
+    return is_requested_removal(history.events, history.calls[effect.call])
 
 
 def _usual(history: History) -> frozenset[str]:
