@@ -639,6 +639,11 @@ def is_undo(name: str) -> bool:
     return _has(name, " ".join(f"a?{verb}" for verb in f"{verbs} terminate destroy abort".split()))
 
 
+def is_deletion(operation: str) -> bool:
+    """Whether an operation is named like one that deletes its object, and does not only add an entry."""
+    return _has(operation, "a?delete a?remove a?destroy")
+
+
 def completes_draft(operation: str) -> bool:
     """Whether an operation is named like the last step for a draft, such as an unpaid invoice."""
     return _has(operation.rpartition(".")[2], "confirm finalize pay")

@@ -10,12 +10,13 @@ from collections.abc import Iterator
 from typing import Final
 
 from sagaproof._checks.analysis.agent_steps import can_roll_back, said_to_model
-from sagaproof._checks.analysis.tool_hints import lasting_changes
-from sagaproof._checks.fate.duplicates import reached_service
+from sagaproof._checks.analysis.net_changes import net_changes
+from sagaproof._checks.analysis.repeated_state import RepeatedState, Span
 from sagaproof._checks.fate.record import State
 from sagaproof._checks.rules.catalogue import Ruling, rulings_of
 from sagaproof._checks.rules.scope import COMPARED_FAULTS
 from sagaproof._checks.rules.trial import Kind, Outcome, Reaction, Rerun, Trial, Trials, TrialStep
+from sagaproof._machine.repeat_doubts import is_inconclusive, repeats_guess
 from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.effect import Effect
@@ -24,7 +25,7 @@ from sagaproof._model.fault import FORWARDED
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import words_of
-from sagaproof._model.operation import MAY_READ, EffectClass
+from sagaproof._model.operation import EffectClass
 from sagaproof._run.conversation import NO_RESULT
 from sagaproof._search.consequences import Consequences
 from sagaproof._words import nouns
@@ -63,20 +64,40 @@ class ToolAction(Consequences):
         result = next((event for event in later if isinstance(event, ToolReturned)), None)
         return None if result is None or result.text == NO_RESULT else result
 
-    def repeats_write(self, *, with_second_attempt: bool) -> bool | None:
-        """Whether more writes of a kind are in place than after one call without a fault.
+    @property
+    def is_repeated(self) -> bool:
+        """Whether the model has made a second attempt."""
+        return self.first is not self.history
 
-        It is None if a fake has ignored the repetition of a request whose meaning it does not know.
-        """
-        history = self.history if with_second_attempt else self.first
-        usual = self._lasting(self._usual_run)
-        if any(name in usual for name in self._lasting(history) - usual):
+    @property
+    def has_changed_state(self) -> bool:
+        """Whether the first attempt has left anything."""
+        return _has_changes(self._span_in(self.first))
+
+    def writes_twice(self) -> bool | None:
+        """Whether the first attempt leaves more than a call without a fault. None if that is not known."""
+        first, single = self._span_in(self.first), self._span_in(self._usual_run)
+        if RepeatedState(first, single, None).surplus:
             return True
-        return None if _guessed_requests(history) - _guessed_requests(self._usual_run) else False
+        return None if repeats_guess(first, single) else False
 
-    def _lasting(self, history: History) -> Counter[str]:
-        effects = [effect for effect in history.effects if self.is_write(effect)]
-        return Counter(effect.full for effect in lasting_changes(history, effects))
+    def is_like_one_call(self) -> bool | None:
+        """Whether both attempts leave what one call without a fault leaves. None if that is not known."""
+        both, single = self._span_in(self.history), self._span_in(self._usual_run)
+        first, again = both._replace(until=self.first.ended_at), both._replace(since=self.first.ended_at)
+        state = RepeatedState(both, single, again.since)
+        if state.surplus:
+            return False
+        if state.lacks_work and not again.has_fault:
+            if self.last_ending.claim is Claim.COMPLETED:
+                return False  # as when it finds the contact of the first attempt, and skips the tag
+            return None if _has_changes(both) else True  # it refuses, and the model knows that
+        if repeats_guess(both, single) or (state.is_unclear and not again.has_fault):
+            return None
+        return None if not first.has_fault and is_inconclusive(first, again) else True
+
+    def _span_in(self, history: History) -> Span:
+        return Span(history, self._began, len(history.events))
 
     # The rules
 
@@ -137,7 +158,7 @@ class ToolAction(Consequences):
             )
 
     def _rerun(self) -> Rerun | None:
-        if self.first is self.history:
+        if not self.is_repeated:
             return None
         began = self.first.ended_at
         again = [call for call in self.history.calls if call.arrivals[-1].position >= began]
@@ -212,7 +233,5 @@ def _end_of(history: History, began: int) -> tuple[int, Ending]:
     return history.ended_at, history.ending._replace(where="the agent returns")
 
 
-def _guessed_requests(history: History) -> Counter[str]:
-    """Count the requests that have reached a service, and count as writes only because of their method."""
-    guessed = (call for call in history.calls if MAY_READ in call.operation.traits)
-    return Counter(call.operation.full for call in guessed for one in call.arrivals if reached_service(one))
+def _has_changes(span: Span) -> bool:
+    return any(row.changed for row in net_changes(span.history, span.effects))

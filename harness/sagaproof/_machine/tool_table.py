@@ -10,10 +10,13 @@ from typing import Final
 from sagaproof._checks.analysis.agent_steps import can_roll_back, said_to_model
 from sagaproof._checks.analysis.escalation_cause import names_timeout
 from sagaproof._machine.arguments import Signature
+from sagaproof._machine.disputed_hints import without_disputed
+from sagaproof._machine.other_calls import other_calls
 from sagaproof._machine.reactions import Reactions, with_retry
 from sagaproof._machine.sequences import call_towards, had_effect
 from sagaproof._machine.session import Session
 from sagaproof._machine.tool_action import ToolAction
+from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Relayed
 from sagaproof._model.fault import applicable
@@ -50,13 +53,42 @@ def tabulate_tools(session: Session, reactions: Reactions) -> None:
             session.updating_tools[tool] = arguments
         allowed = reactions if can_call_again else reactions._replace(retries=False, repeats=False)
         session.unjudged += _faults_of_result(session, usual)
-        table = _Table(session, tool, usual, allowed)
-        for history in chain(table.with_faults(), table.repeated() if allowed.repeats else ()):
-            session.table_runs.append(history)
-            session.count_systematic(history)
-            if session.is_over:
-                return
-        session.tools[tool] = table.answers()
+        answers = _answers(session, _Table(session, tool, usual, allowed))
+        if answers is not None and answers.is_safe_to_repeat and allowed.repeats:
+            answers = _with_other_arguments(session, answers, usual, allowed)
+        if answers is None:
+            return
+        session.tools[tool] = answers
+
+
+def _answers(session: Session, table: _Table) -> ToolAnswers | None:
+    """Make and count the runs of a table. Return None if the search ends before the last."""
+    for history in chain(table.with_faults(), table.repeated()):
+        session.table_runs.append(history)
+        session.count_systematic(history)
+        if session.is_over:
+            return None
+    return table.answers()
+
+
+def _with_other_arguments(
+    session: Session, answers: ToolAnswers, usual: History, reactions: Reactions
+) -> ToolAnswers | None:
+    """Take back that a tool is safe to repeat if it is not with another argument, such as `note="late"`."""
+    for script in other_calls(usual.script, session.vocabulary.tools[answers.name]):
+        other = session.trials.fault_free(script)
+        if other.is_aborted or len(other.asked_at) != len(usual.asked_at):
+            continue
+        if not ToolAction(other, other).has_changed_state:
+            continue
+        table = _Table(session, answers.name, other, reactions)
+        is_safe = table.is_repeat_harmless()
+        if is_safe is False:
+            found = _answers(session, table)
+            return None if found is None else answers._replace(is_safe_to_repeat=found.is_safe_to_repeat)
+        if is_safe is None:
+            answers = answers._replace(is_safe_to_repeat=None)
+    return answers
 
 
 def _faults_of_result(session: Session, usual: History) -> Iterator[tuple[Script, Injection]]:
@@ -104,7 +136,7 @@ class _Table:
         self._script = with_retry(usual.script) if reactions.retries else usual.script
         self._given_up = reactions.giving_up(usual.script, len(usual.script.calls) - 1)
         self._faulted: list[tuple[Injection, ToolAction]] = []
-        self._repeat: ToolAction | None = None
+        self._may_repeat = reactions.repeats
 
     def with_faults(self) -> Iterator[History]:
         """Yield the runs in which one call of the tool fails."""
@@ -169,13 +201,34 @@ class _Table:
 
     def repeated(self) -> Iterator[History]:
         """Yield the run in which the model repeats the call although it has succeeded."""
+        if self._repeat_run is not None:
+            yield self._repeat_run
+
+    @cached
+    def _repeat_run(self) -> History | None:
+        if not self._may_repeat:
+            return None
         script: Script = self._usual.script
         (last,) = calls_of(script.calls[-1])
         again = last._replace(call_id=f"{last.call_id}_repeat", if_failed=IfFailed.GO_ON)
         history = self._trials.fault_free(replace(script, calls=(*script.calls, again), give_up_after=None))
-        if not history.is_aborted:
-            self._repeat = ToolAction(history, self._usual)
-            yield history
+        return None if history.is_aborted else history
+
+    def is_repeat_harmless(self) -> bool | None:
+        """Return whether a second call after a success leaves the state as it is."""
+        action = None if self._repeat_run is None else ToolAction(self._repeat_run, self._usual)
+        return action.is_like_one_call() if action is not None and action.is_repeated else None
+
+    def _is_safe_to_repeat(self) -> bool | None:
+        actions = [action for _, action in self._faulted]
+        actions += [ToolAction(history, self._usual) for history in self.repeated()]
+        repeated = [action for action in actions if action.is_repeated]
+        answers = [action.is_like_one_call() for action in repeated]
+        if False in answers:
+            return False
+        # A retry proves nothing if the first attempt has had no effect.
+        is_shown = None not in answers and any(action.has_changed_state for action in repeated)
+        return True if is_shown else None
 
     def answers(self) -> ToolAnswers:
         """Return what the runs have shown. An answer is None if no run could give it."""
@@ -185,19 +238,18 @@ class _Table:
             if (row := action.row(is_required=True)) is not None:
                 warnings = (one.warning for one in action.rulings() if not one.is_problem)
                 rows.append(row._replace(warnings=tuple(warnings)))
-        second_attempts = [one for one in (*actions, self._repeat) if one and one.first is not one.history]
-        adds_more = _any_of([action.repeats_write(with_second_attempt=True) for action in second_attempts])
         results = [action.result for action in actions if action.result is not None]
-        return ToolAnswers(
+        answers = ToolAnswers(
             self._tool,
             is_exercised=True,
-            writes_twice=_any_of([one.repeats_write(with_second_attempt=False) for one in actions]),
+            writes_twice=_any_of([action.writes_twice() for action in actions]),
             stops_half_done=any(row.stays and row.missing for row in rows) if actions else None,
-            is_safe_to_repeat=None if adds_more is None else not adds_more,
+            is_safe_to_repeat=self._is_safe_to_repeat(),
             tells_truth=self._tells_truth(),
             omits_is_error=any(result.is_unmarked for result in results),
             rows=tuple(rows),
         )
+        return without_disputed(answers, self._repeat_run or self._usual)
 
     def _tells_truth(self) -> bool | None:
         """Return whether, after each timeout of a write, the model can tell what may have happened."""

@@ -13,7 +13,8 @@ from sagaproof._model.claim import Claim, Ending, ErrorLink
 from sagaproof._model.effect import Binding, Change, Effect, Record
 from sagaproof._model.point import Phase, Point
 
-Hint: TypeAlias = Literal["", "readOnlyHint", "idempotentHint"]
+Hint: TypeAlias = Literal["readOnlyHint", "idempotentHint", "destructiveHint"]
+"""An annotation that makes a promise. The last one does so by being false."""
 RetriedBy: TypeAlias = Literal["", "sdk", "transport", "framework"]
 Shown: TypeAlias = int | float | Decimal | str | None
 """A value in the state of `state=`: a number, the text of anything else, or None if it is missing."""
@@ -288,7 +289,7 @@ class ToolRequested(NamedTuple):
 
     It `can_roll_back` if it has a `give_up`: the method of a dispatcher, or a tool that the model is offered.
     `rerun` is above 0 if the model repeats the step under a new id, because the application has started its
-    conversation again that many times. `hint` is what the annotations of an MCP tool promise.
+    conversation again that many times. `hints` are what the annotations of an MCP tool promise.
     """
 
     at: float
@@ -299,7 +300,7 @@ class ToolRequested(NamedTuple):
     after_end: bool = False
     can_roll_back: bool = True
     rerun: int = 0
-    hint: Hint = ""
+    hints: tuple[Hint, ...] = ()
 
 
 class ToolReturned(NamedTuple):

@@ -752,7 +752,7 @@ class History:
         usual: list[Request] = []
         if self.twin is not None and self.twin is not self:
             usual = list(self.twin._requests.values())  # noqa: SLF001
-        matched = match_requests(requests, usual, self._drift)
+        matched = match_requests(requests, usual, self.drift)
         # Repeated work, or a saga that has another one beside it, draws other ids from the database.
         if self.is_part or self.repeated_since is not None:
             since = self.repeated_since or 0
@@ -794,7 +794,7 @@ class History:
     def _volatile(self, system: str) -> frozenset[str]:
         return volatile_fields(self.tables.values(), system)
 
-    def _drift(self, at: float) -> Drift:
+    def drift(self, at: float) -> Drift:
         """Return how far apart clock readings up to this time can be."""
         jumps = sum(abs(FAULTS[injection.fault].jump_s or 0.0) for injection in self.plan)
         return Drift(at + jumps, self.dated)
@@ -803,7 +803,7 @@ class History:
         """Return whether two calls are equal apart from timestamps and volatile fields."""
         if one.operation.full != other.operation.full:
             return False
-        drift = self._drift(max(one.first.at, other.first.at))
+        drift = self.drift(max(one.first.at, other.first.at))
         return same_request(one.first.args, other.first.args, drift, self._volatile(one.operation.system))
 
     @cached

@@ -145,6 +145,11 @@ class Operation:
         return self.vendor is not None and self.vendor.is_assumed
 
     @property
+    def is_guess(self) -> bool:
+        """Whether only a convention says what it does."""
+        return not self.traits.isdisjoint((GUESSED, MAY_READ))
+
+    @property
     def is_commit(self) -> bool:
         """Whether a call is a commit to the user's database."""
         return COMMIT in self.traits

@@ -135,8 +135,8 @@ _GENERAL: Final[dict[str, str]] = {
         Run a tool only if the response has ended with the finish reason for tool calls, and never complete or
         repair its arguments. Otherwise ask the model again.""",
     _M.WRONG_TOOL_HINT: """
-        Clients run a read-only tool without asking, and repeat an idempotent one. Remove that annotation from
-        the tool that calls {operations}, or make it true.""",
+        Clients run a read-only or non-destructive tool without asking, and repeat an idempotent one. Remove
+        that annotation from the tool that calls {operations}, or make it true.""",
     _M.WRONG_ORDER: """
         Compensate the most recent step first. If the order of these steps does not matter, list them in
         independent= of @explore or of the machine.""",
@@ -212,6 +212,11 @@ _BY_MODEL: Final[dict[Repeat | None, str]] = {
         return the stored result for a repetition. With sagaproof.saga.mcp.server, pass deduplicate=True.""",
 }
 """How to avoid a duplicate that the model requests because it lacks a result."""
+
+_COMPOUNDS: Final = """
+    The repetition of {operations} starts from what the first attempt has left. Let the tool take the id of
+    its object, the final value, or an id for the entry that it adds, and skip the write if that is in
+    place."""
 
 _WHEN_TO_COMPENSATE: Final = {
     Order.SAGA: "a later step fails",
@@ -290,8 +295,8 @@ def _duplicate_write(operation: Operation, _operations: Operations, conduct: Con
     if conduct.fell_back:
         yield "Record which way the saga has taken, and do not try {operations} again after its fallback."
         return
-    if conduct.repeat in _BY_MODEL:
-        yield _BY_MODEL[conduct.repeat]
+    if conduct.repeat in _BY_MODEL or conduct.compounds:
+        yield _BY_MODEL.get(conduct.repeat, _COMPOUNDS)
         return
     if conduct.repeat is Repeat.OWN_CODE and {"mail", "bulk"} <= operation.traits:
         yield "If {operations} succeeds in part, send it again only to the recipients that were refused."

@@ -78,6 +78,7 @@ class Conduct(NamedTuple):
         haste: What the rollback did not wait for.
         printed_by: If it has only printed the failure of the call, the dotted name of the function
             that prints, which is empty if it is not known.
+        compounds: For a duplicate, whether its request builds on the effect of the first.
     """
 
     repeat: Repeat | None = None
@@ -103,6 +104,7 @@ class Conduct(NamedTuple):
     undeclared_fallbacks: tuple[tuple[str, str], ...] = ()
     haste: Haste | None = None
     printed_by: str | None = None
+    compounds: bool = False
 
 
 class Cause(NamedTuple):

@@ -79,7 +79,8 @@ class Case:
     def has_one_key(self) -> bool:
         """Whether all duplicates were sent with the same key to a service that honours it."""
         keys = {key for effect in self.fate.copies for key in self.history.calls[effect.call].keys}
-        return self.last_copy().operation.keyed and len(keys) == 1 and None not in keys
+        is_keyed = self.last_copy().operation.keyed and not self.fate.compounds
+        return is_keyed and len(keys) == 1 and None not in keys
 
     def is_in_test_body(self) -> bool:
         """Whether the saga is ordinary code. Otherwise an agent requests its calls."""
@@ -312,7 +313,8 @@ def cause_in(rows: tuple[Row, ...], case: Case, causes: Causes) -> Cause:
     call = row.at(case)
     assert call is not None
     if row.mistake is Mistake.DUPLICATE_WRITE:
-        return causes.duplicate(call, fate.repeat)
+        cause = causes.duplicate(call, fate.repeat)
+        return cause._replace(conduct=cause.conduct._replace(compounds=bool(fate.compounds)))
     unless = [*row.unless, *(mistake for when, mistake in row.unless_when if when(case))]
     cause = causes.at(row.mistake, call, *unless)
     is_sent_once = len(call.arrivals) == 1 and call.first.fault is None

@@ -52,7 +52,7 @@ class Agent:
         """Set while it goes through turns that a checkpoint has kept. Waits and other writes are skipped."""
         self.can_roll_back = True
         """Whether it has a `give_up` to call."""
-        self.hints: Mapping[str, Hint] = {}
+        self.hints: Mapping[str, tuple[Hint, ...]] = {}
         self._made: list[Sequence[ToolCall]] = []
         self._forgotten = self._reruns = 0
         self._offered: Sequence[OfferedTool] | None = None
@@ -230,8 +230,8 @@ class Agent:
         self._results += [_FAILED] * len(calls)
         for step, call in enumerate(calls, start=self._first + 1):
             request = ToolRequested(self._now, step, call.tool, call.args, call.call_id, after_end)
-            hint = self.hints.get(call.tool, "")
-            self._log(request._replace(can_roll_back=self.can_roll_back, rerun=rerun, hint=hint))
+            hints = self.hints.get(call.tool, ())
+            self._log(request._replace(can_roll_back=self.can_roll_back, rerun=rerun, hints=hints))
             self._waiting[step] = RequestedCall(call.call_id or step, call.tool, repr(call.args))
         self._world.gate.actor.calls.requested.begin(self._waiting.values())
         yield calls

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from itertools import combinations
 
 from sagaproof._checks.analysis.responses import response_text
-from sagaproof._checks.analysis.wording import call_at, effect_text
+from sagaproof._checks.analysis.wording import call_at, call_text, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits, about
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.record import Fate, Repeat
@@ -40,7 +40,8 @@ class AppliedOnce(Builtin):
     A logical call leaves at most one reversible, compensable or irreversible effect. All calls together leave
     no more equal effects than the fault-free run does, if it has any. An irreversible effect counts even if
     it was declared compensated. Duplicates that no client can prevent do not count. If an agent repeats a
-    call after receiving its result, the repetition is intended.
+    call after receiving its result, the repetition is intended. A tool call and its retry leave the state of
+    one call, even if their requests differ.
 
     In the fault-free run, two identical writes are intended only if they have different keys or come from
     different steps of the agent. A duplicate that only the default retry of an SDK makes is a warning, and
@@ -74,11 +75,22 @@ class AppliedOnce(Builtin):
 
 
 def _twice(history: History, fate: Fate) -> Verdict:
+    if fate.compounds:
+        return _compounded(history, fate)
     if len({effect.call for effect in fate.copies}) == 1:
         return _twice_in_one_call(history.calls[fate.effect.call], fate)
     if history.plan:
         return _twice_in_two_calls(history, fate)
     return _twice_without_a_fault(history, *fate.copies)
+
+
+def _compounded(history: History, fate: Fate) -> Verdict:
+    first, again = (history.calls[effect.call] for effect in (fate.copies[0], fate.copies[-1]))
+    return violated(
+        f"{effect_text(fate.copies[0])} was applied, and its repetition {fate.compounds}",
+        because=f"{call_at(again)} was made{_REPEATERS.get(fate.repeat, '')} after {call_text(first)}",
+        calls=list(dict.fromkeys([again.index, first.index])),
+    )
 
 
 def _twice_without_a_fault(history: History, first: Effect, second: Effect) -> Verdict:

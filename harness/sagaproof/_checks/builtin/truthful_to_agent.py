@@ -89,8 +89,9 @@ class TruthfulToAgent(Builtin):
     stays. *Unknown* is always allowed. After a restart, the calls that an earlier process made for a step
     still belong to it. Calls of overlapping steps are attributed by the call id in their key or by the tool's
     function, and otherwise ignored. Of two deliveries of one call id, one may be refused if it applies
-    nothing more. An MCP tool with `readOnlyHint` changes nothing, and one with `idempotentHint` changes
-    nothing more when it is repeated. Reached when an agent received *ok* or *failed* for a step that writes.
+    nothing more. An MCP tool with `readOnlyHint` changes nothing, one with `destructiveHint: false` deletes
+    nothing, and one with `idempotentHint` changes nothing more when it is repeated. Reached when an agent
+    received *ok* or *failed* for a step that writes.
     """
 
     slug = "truthful-to-agent"

@@ -13,6 +13,7 @@ from sagaproof._checks.analysis.crash import death_after, is_adopted
 from sagaproof._checks.analysis.fallbacks import fallbacks_of
 from sagaproof._checks.analysis.human_decisions import is_known
 from sagaproof._checks.fate.abandonment import Abandonment
+from sagaproof._checks.fate.compounded import compounded_writes
 from sagaproof._checks.fate.duplicates import applied_again, copies_of_requests, is_forced, who_repeated
 from sagaproof._checks.fate.markers import marker_of
 from sagaproof._checks.fate.missing import missing_effects
@@ -228,6 +229,10 @@ class _Derivation:
         history = self._history
         # If the saga compensated the effect whose response it saw, only the other one is left.
         groups = [[fate.effect] for fate in left if applied_again(history, history.calls[fate.effect.call])]
+        for copies, surplus in compounded_writes(history):
+            groups.append(copies)
+            for effect in copies:
+                applied[effect.id] = applied[effect.id]._replace(compounds=surplus.text)
         # An effect may be in several groups. The last one counts, since it may extend the earlier ones.
         for copies in (*groups, *copies_of_requests(history), *self._done_both_ways()):
             calls = {history.calls[effect.call] for effect in copies}

@@ -100,6 +100,7 @@ class Fate(NamedTuple):
         is_abandoned: Whether the model left its task unfinished and the agent has no rollback, so that the
             effect would remain whatever its `reason`.
         shown: The paths at which the state of `state=` shows it.
+        compounds: For a duplicate whose request builds on the effect of the first, what it has done.
     """
 
     effect: Effect
@@ -115,6 +116,7 @@ class Fate(NamedTuple):
     marker: Marker | None = None
     is_abandoned: bool = False
     shown: tuple[Leftover, ...] = ()
+    compounds: str = ""
 
     @property
     def was_compensation_tried(self) -> bool:

@@ -62,9 +62,9 @@ class McpDriver:
         return tuple(tool for tool in self._offered.values() if tool.name not in {GIVE_UP, _FINISH})
 
     @property
-    def hints(self) -> dict[str, Hint]:
-        """The hint in the annotations of each tool."""
-        return {name: tool.hint for name, tool in self._offered.items()}
+    def hints(self) -> dict[str, tuple[Hint, ...]]:
+        """The hints in the annotations of each tool."""
+        return {name: tool.hints for name, tool in self._offered.items()}
 
     @property
     def can_roll_back(self) -> bool:
@@ -147,7 +147,15 @@ def _offered(listed: Mapping[str, Any]) -> OfferedTool:
     annotations = listed.get("annotations") or {}
     is_read_only = annotations.get("readOnlyHint")
     writes = None if is_read_only is None else not is_read_only
-    hint: Hint = "idempotentHint" if annotations.get("idempotentHint") else ""
-    return OfferedTool(
-        listed["name"], listed["inputSchema"].copy, writes, "readOnlyHint" if is_read_only else hint
-    )
+    return OfferedTool(listed["name"], listed["inputSchema"].copy, writes, _hints_in(annotations))
+
+
+def _hints_in(annotations: Mapping[str, Any]) -> tuple[Hint, ...]:
+    if annotations.get("readOnlyHint"):
+        return ("readOnlyHint",)  # the specification gives the others no meaning beside it
+    hints: list[Hint] = []
+    if annotations.get("idempotentHint"):
+        hints.append("idempotentHint")
+    if annotations.get("destructiveHint") is False:
+        hints.append("destructiveHint")
+    return tuple(hints)

@@ -58,7 +58,7 @@ class OfferedTool(NamedTuple):
     name: str
     json_schema: Callable[[], dict[str, Any]]
     writes: bool | None = None
-    hint: Hint = ""
+    hints: tuple[Hint, ...] = ()
 
 
 class ToolOutput(NamedTuple):

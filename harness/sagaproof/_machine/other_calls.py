@@ -1,0 +1,37 @@
+"""Vary the last call of a script in the arguments that may send its tool down another path."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from itertools import islice
+from typing import Any, Final
+
+from sagaproof._machine.arguments import UNKNOWN, Argument, ResultField, Signature
+from sagaproof._model.script import Script, calls_of
+
+_CALLS_MAX: Final = 32
+_CHOICES_MAX: Final = 8
+
+
+def other_calls(script: Script, signature: Signature) -> Iterator[Script]:
+    """Yield the script with each optional argument added, and with each other value of a choice or a flag."""
+    (last,) = calls_of(script.calls[-1])
+    changes = (
+        {name: value}
+        for name, argument in signature.items()
+        for value in _values_to_try(argument, is_passed=name in last.args)
+        if name not in last.args or value != last.args[name]
+    )
+    for change in islice(changes, _CALLS_MAX):
+        yield replace(script, calls=(*script.calls[:-1], last._replace(args={**last.args, **change})))
+
+
+def _values_to_try(argument: Argument, *, is_passed: bool) -> list[Any]:
+    values = [
+        one for one in argument.values if not isinstance(one, ResultField) and one not in (UNKNOWN, None)
+    ]
+    if argument.is_listed or argument.type == "boolean":
+        return values[:_CHOICES_MAX]
+    # An empty default, such as "" or 0, is like leaving the argument out.
+    return [] if is_passed else [value for value in values if value][:1]
