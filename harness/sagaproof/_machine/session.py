@@ -11,6 +11,7 @@ from hypothesis import currently_in_test_context, event
 from sagaproof._checks.analysis.agent_steps import can_roll_back
 from sagaproof._checks.mistakes import is_specific
 from sagaproof._machine.choices import Choices
+from sagaproof._machine.disputed_hints import disputed_hints
 from sagaproof._machine.live_run import LiveRun
 from sagaproof._machine.open_cells import OpenCells
 from sagaproof._machine.run_script import Kind, ScriptRun, ScriptRuns, can_be_judged, kind_of
@@ -400,6 +401,7 @@ class Session:
         self.trials.kept(trial)
         self.tables.count_trial(trial, rule_of)
         self.coverage.add(trial.history)
+        self.notices += [one for one in disputed_hints(trial.history) if one not in self.notices]
         self._has_give_up |= bool(trial.history.asked_at) and can_roll_back(trial.history)
         self.has_rollback |= self._has_give_up or bool(trial.history.asked_at and trial.history.compensations)
         for kind, (_, cause) in trial.problems.items():
