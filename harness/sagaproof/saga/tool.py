@@ -177,7 +177,8 @@ class Tool:
         still_stands: `still_stands(step)` returns whether the effect exists. If given, an undo counts as
             successful only once this returns False. It is also called when `step.ref` is None.
         before: `before(args)` runs before the call and returns what the undo will need, as `step.before`.
-        ref: The field of the response that identifies the effect, available as `step.ref`.
+        ref: The field of the response that identifies the effect, available as `step.ref`. A dotted path
+            such as `"data.0.id"` goes through keys, attributes and list indexes.
         retry: The retry policy of the call. Defaults to `Retry()`.
         undo_retry: The retry policy of the undo, with at least as many attempts. Defaults to
             `retry.for_undo()`.

@@ -14,6 +14,7 @@ from temporalio import exceptions
 from sagaproof.saga._cases.case import Case
 from sagaproof.saga._text import encodable
 from sagaproof.saga._tools.classify import Classified, Verdict
+from sagaproof.saga._tools.reference_paths import reference_path, with_value_at
 from sagaproof.saga._tools.serialization import SerializedResponse, holds_secret, serialize_response
 from sagaproof.saga.errors import NotApplied, NothingToUndo, PartialEffect
 from sagaproof.saga.tool import EffectClass, Found, Tool, Unseen
@@ -94,7 +95,7 @@ def _encode_response(response: object, ref: str | None) -> list[Any]:
     """Convert the response of a write. It has been applied, so whatever is lost, the reference is kept."""
     value, found, note = serialize_response(response, ref)
     if problem := size_problem(value, KEPT_MAX):
-        value = None if ref is None else {ref: found}
+        value = None if ref is None else with_value_at(None, reference_path(value, ref), found)
         note = f"the response was omitted: it has {problem}"
     return [value, found, note]
 

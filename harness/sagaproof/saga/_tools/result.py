@@ -9,6 +9,7 @@ from typing import Any
 
 from sagaproof.saga._pydantic import to_json
 from sagaproof.saga._text import encodable
+from sagaproof.saga._tools.reference_paths import reference_path, with_reference
 from sagaproof.saga.redaction import redact_data, redact_text
 
 
@@ -86,6 +87,6 @@ def _as_text(value: object, names: tuple[str, ...], ref: str | None) -> str:
     except ValueError:  # a read can return anything, such as a lone surrogate or a cycle
         return redact_text(repr(value), names)
     shown = redact_data(plain, names)
-    if isinstance(plain, dict) and ref in plain:
-        shown[ref] = plain[ref]
+    if ref is not None:
+        shown = with_reference(shown, plain, reference_path(plain, ref))
     return text if shown == plain else to_json(shown).decode()

@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from sagaproof.saga._pydantic import BaseModel, to_jsonable_python
 from sagaproof.saga._tools.client_errors import attribute, is_a
+from sagaproof.saga._tools.reference_paths import read_path, reference_path, with_value_at
 from sagaproof.saga.journal import to_text
 
 _DEPTH_MAX: Final = 100
@@ -30,7 +31,7 @@ class SerializedResponse(NamedTuple):
 def serialize_response(response: object, ref: str | None = None) -> SerializedResponse:
     """Convert a response to JSON, omitting only the parts that have no JSON form. Never raises.
 
-    `ref` names the field or attribute that holds the reference.
+    `ref` names the field or attribute that holds the reference, or is a dotted path to it.
     """
     if isinstance(response, SerializedResponse):  # by the process that made the call
         return response
@@ -38,13 +39,14 @@ def serialize_response(response: object, ref: str | None = None) -> SerializedRe
     value = _convert(response, (), (), lost)
     found = None
     if ref is not None:
-        found = value.get(ref) if isinstance(value, dict) and (ref,) not in lost else None
-        original = _read_field(response, ref)
+        path = reference_path(value, ref, response)
+        found = None if path in lost else read_path(value, path)
+        original = read_path(response, path)
         if holds_secret(original):
             found = None
         elif found is None and original is not None and (found := _as_reference(original)) is not None:
-            lost.pop((ref,), None)
-            value = {**value, ref: found} if isinstance(value, dict) else {ref: found}
+            lost.pop(path, None)
+            value = with_value_at(value, path, found)
     parts = ", ".join(f"{'.'.join(path) or 'the object'} ({kind})" for path, kind in list(lost.items())[:5])
     return SerializedResponse(
         value, found, f"omitted, because it cannot be stored as JSON: {parts}" if lost else None
@@ -103,14 +105,6 @@ def _fields(value: Any) -> Mapping[Any, Any] | None:
 
 def _key_text(key: object) -> str:
     return key if type(key) is str else next(iter(to_jsonable_python({key: None}, fallback=str)))
-
-
-def _read_field(response: Any, name: str) -> Any:
-    if isinstance(response, Mapping):
-        with suppress(Exception):  # a caller's mapping
-            return response.get(name)
-    found = attribute(response, name)
-    return None if callable(found) else found
 
 
 def _as_reference(value: object) -> Any:
