@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import threading
 import traceback
+from collections import Counter
 from collections.abc import Callable, Hashable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Final, NamedTuple
@@ -77,6 +78,7 @@ class Hooks(NamedTuple):
     together: Callable[[Sequence[Any], int | None], Any] | None = None
     set_up: Callable[[], AbstractContextManager[None]] = nullcontext
     note: Callable[[str, str], None] = lambda _text, _gap: None
+    usual_troubles: Callable[[str], Counter[int] | None] = lambda _tool: None
 
 
 _NO_HOOKS: Final = Hooks()

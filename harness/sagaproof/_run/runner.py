@@ -42,6 +42,7 @@ from sagaproof._run.state_reader import StateFunction, watch_state
 from sagaproof._run.supervisor import Supervisor
 from sagaproof._run.unintercepted_writes import Bypasses
 from sagaproof._run.unmodelled import UnmodelledRequests, note_parse_error
+from sagaproof._run.usual_results import UsualResults
 from sagaproof._sandbox.seeded_data import SeededData
 from sagaproof._wire.vendor import NotModelled
 from sagaproof.errors import NotInjected, SagaproofError, UsageError, suggest
@@ -94,6 +95,7 @@ class Runner:
         self._observer = observer
         self._env = Environment(world, limits, hosts, allow_hosts, observer, make_dispatcher=dispatcher)
         self._fault_free_runs = FaultFreeRuns()
+        self._usual_results = UsualResults()
         self._classes = ExceptionClasses()
         self._control_runs = ControlRuns(self.run, self._run_varied, self._classes.variant)
         self.failed_items = FailedItems(self.run)
@@ -344,10 +346,14 @@ class Runner:
         return first, second, not normalizer.learn(first_values, second_values)
 
     def _run_once(self, script: Script, supervisor: Supervisor, fault_free: History | None) -> History:
+        self._usual_results.begin(fault_free)
         with self._env.ctrl_c.kept():
             if self._host is None:
-                return self._run_alone(script, supervisor, fault_free)
-            return self._run_in_test(self._host, script, supervisor, fault_free)
+                history = self._run_alone(script, supervisor, fault_free)
+            else:
+                history = self._run_in_test(self._host, script, supervisor, fault_free)
+        self._usual_results.learn(history)
+        return history
 
     def _serial_runs(
         self, history: History, run_once: Callable[[Script, Supervisor, None], History]
@@ -397,6 +403,7 @@ class Runner:
             on_call=None if observer is None else partial(observer.on_call, plan),
             after_turn=self._after_turn if self._turn_invariants or self.unmodelled else None,
             live=live,
+            usual_troubles=self._usual_results.troubles_of,
         )
         real = self._real if self._kills(plan) else None
         supervisor = Supervisor(
