@@ -5,17 +5,20 @@ from contextlib import suppress
 
 import httpx
 import pytest
+from tests import campaigns
 from tests.frameworks import api_agents as made
 from tests.frameworks import test_model_faults
 from tests.frameworks.test_model_api import AGENTS, each_agent
 from tests.frameworks.test_model_faults import problems
 from tests.frameworks.test_models import CREDIT, HTTP, NOTE, applied, credit, mail, run
 
-from sagaproof import agents
+from sagaproof import Script, agents, explore
+from sagaproof._model.event import Relayed
 
 pytestmark = pytest.mark.integration
 
 CUT = "agent.model_response.1=arguments-cut"
+LAST_CUT = "agent.model_response.1=last-call-cut"
 RESENT = "agent.model_request.1=message-resent"
 TOOLS = [{"type": "function", "function": made.declaration(tool)} for tool in (credit, mail)]
 
@@ -23,6 +26,14 @@ TOOLS = [{"type": "function", "function": made.declaration(tool)} for tool in (c
 def explored(agent, *calls, level="basic"):
     """Explore every fault of the agent. By default, the helper leaves out those of this file."""
     return test_model_faults.explored(agent, *calls, level=level, families=["agent"])
+
+
+def problems_under(agent, plan):
+    @explore(agent=agent, scripts=[Script("task", (CREDIT, NOTE), is_cut=False)], level="standard")
+    def test(world):
+        test_model_faults.set_up(world)
+
+    return campaigns.problems(campaigns.explored(test, plan))
 
 
 def plans(scenario):
@@ -79,12 +90,84 @@ def test_each_client_gets_a_call_that_is_cut_off_and_never_repeats_the_finished_
 
 
 @pytest.mark.parametrize("name", [name for name in AGENTS if name.endswith("-stream")])
-@pytest.mark.parametrize("fault", ["stream-cut", "stream-ends"])
+@pytest.mark.parametrize("fault", ["stream-cut", "stream-ends", "stream-error"])
 def test_each_streaming_client_gets_half_a_stream(name, fault):
     agent = agents.model_api(AGENTS[name]([credit, mail]))
     history = run(agent, CREDIT, NOTE, plan=f"agent.model_stream.1={fault}")
     assert [relayed.fault for relayed in history.failed_relays.values()] == [fault]
     assert fault == "stream-ends" or (history.claim, len(history.effects)) == ("raised", 1)
+
+
+@each_agent
+def test_a_whole_call_before_a_cut_one_adds_no_kind_of_problem(build):
+    agent = agents.model_api(build([credit, mail]))
+    history = run(agent, CREDIT, NOTE, plan=LAST_CUT)
+    assert [relayed.cut_tool for relayed in history.failed_relays.values()] == ["credit"]
+    assert history.claim == "raised" or applied(history).count("mail.send") == 1
+    found = {plan: problems_under(agent, plan) for plan in (CUT, LAST_CUT)}
+    assert found[LAST_CUT] <= found[CUT] | {"no-rollback"}
+
+
+def test_a_loop_may_drop_the_whole_call_and_ask_again():
+    assert applied(run(loop(asks_again=True), CREDIT, NOTE, plan=LAST_CUT)) == applied(
+        run(loop(), CREDIT, NOTE)
+    )
+    assert problems_under(loop(asks_again=True), LAST_CUT) == set()
+
+
+def test_checking_only_the_first_call_of_a_response_is_a_problem():
+    def entry(prompt):
+        messages = [{"role": "user", "content": prompt}]
+        while True:
+            message = (
+                made.OPENAI.chat.completions.create(model="m", messages=messages, tools=TOOLS)
+                .choices[0]
+                .message
+            )
+            if not message.tool_calls:
+                return "done"
+            if message.tool_calls[0].function.arguments.endswith("}"):
+                messages.append(message)
+                for call in message.tool_calls:
+                    result = made.execute(
+                        [credit, mail], call.function.name, repaired(call.function.arguments)
+                    )
+                    messages.append({"role": "tool", "tool_call_id": call.id, "content": result})
+
+    assert problems_under(agents.model_api(entry), CUT) == set()
+    assert problems_under(agents.model_api(entry), LAST_CUT) == {"cut-off-call-executed"}
+
+
+def test_only_gemini_reports_a_malformed_call():
+    reasons = []
+
+    def entry(prompt):
+        config = made.types.GenerateContentConfig(tools=[credit, mail])
+        (candidate,) = made.GEMINI.models.generate_content(
+            model="m", contents=prompt, config=config
+        ).candidates
+        reasons.append((candidate.finish_reason, candidate.content))
+
+    history = run(agents.model_api(entry), CREDIT, NOTE, plan="agent.model_call.1=call-malformed")
+    assert (history.claim, reasons[-1]) == ("raised", ("MALFORMED_FUNCTION_CALL", None))
+    assert "agent.model_call" not in {event.point.operation for event in run(loop(), CREDIT).of(Relayed)}
+
+
+@pytest.mark.parametrize("stream", [False, True])
+@pytest.mark.parametrize(
+    ("choice", "reason"),
+    [({"type": "function", "function": {"name": "credit"}}, "stop"), ("required", "tool_calls")],
+)
+def test_a_named_function_ends_like_a_text(choice, reason, stream):
+    reasons = []
+
+    def entry(prompt):
+        request = {"model": "m", "messages": [{"role": "user", "content": prompt}], "tools": TOOLS}
+        response = made.OPENAI.chat.completions.create(**request, tool_choice=choice, stream=stream)
+        reasons.append((list(response)[-1] if stream else response).choices[0].finish_reason)
+
+    run(agents.model_api(entry), CREDIT)
+    assert reasons[-1] == reason
 
 
 def test_only_a_streamed_request_has_faults_of_a_stream():

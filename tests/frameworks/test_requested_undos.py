@@ -4,8 +4,9 @@ import httpx
 import pytest
 from tests.campaigns import explored, problems
 from tests.frameworks.test_models import server
+from tests.rest.support import URL, send
 
-from sagaproof import Answer, Script, ToolCall, agents, explore, observed, write
+from sagaproof import Answer, Script, ToolCall, agents, explore, observed, rest, write
 from sagaproof.machine import IfFailed
 
 ADD = ToolCall("add", {"title": "draft"}, "c1")
@@ -156,3 +157,35 @@ def test_a_deletion_that_is_applied_after_its_tool_has_returned_is_still_wanted(
     tolerated = REMOVE._replace(if_failed=IfFailed.GO_ON)
     campaign = campaign_of(ADD, tolerated, *later, plan="board.delete_pins.1=late", level="standard")
     assert problems(campaign) == set()
+
+
+def cancelling(plan, *, cleans_up_wrongly=False):
+    def cancel(booking: str) -> dict:
+        return send("POST", f"/bookings/{booking}/cancel")
+
+    def book() -> dict:
+        booking = send("POST", "/bookings", name="Kim")
+        try:
+            return send("POST", "/emails", to="kim@acme.test")
+        except httpx.HTTPError:
+            cancel("102" if cleans_up_wrongly else booking["id"])
+            raise
+
+    calls = (ToolCall("cancel", {"booking": "101"}, "c1", IfFailed.GO_ON), ToolCall("book", {}, "c2"))
+
+    @explore(agent=agents.mcp(server([cancel, book])), systems=[rest(URL)], scripts=[Script("task", calls)])
+    def test():
+        pass
+
+    return {finding.check for finding in explored(test, plan).findings}
+
+
+@pytest.mark.parametrize("fault", ["late", "late-end", "lost"])
+def test_a_requested_cancellation_of_an_older_object_is_a_step(fault):
+    assert "own-effects-only" not in cancelling(f"shop.cancel_booking.1={fault}")
+
+
+def test_the_clean_up_of_a_tool_is_still_a_compensation():
+    plan = "shop.cancel_booking.1=422,shop.create_email.1=422"
+    assert "own-effects-only" in cancelling(plan, cleans_up_wrongly=True)
+    assert "own-effects-only" not in cancelling(plan)

@@ -39,6 +39,11 @@ def create() -> str:
     return send("POST", "/contacts", email="kim@acme.test")["id"]
 
 
+def add_visit() -> str:
+    visits = send("GET", "/contacts/101").get("visits", [])
+    return send("PATCH", "/contacts/101", visits=[*visits, "Monday"])["id"]
+
+
 def create_once() -> str:
     found = send("GET", "/contacts?email=kim@acme.test")["data"]
     return found[0]["id"] if found else create()
@@ -187,7 +192,8 @@ def test_the_rules_of_the_audit_judge_a_tool_call(tool, rule):
     ("tool", "hint", "is_broken"),
     [
         (rename, "readOnlyHint", True),
-        (create, "idempotentHint", True),
+        (add_visit, "idempotentHint", True),
+        (create, "idempotentHint", False),  # only a convention says that the request creates anything
         (rename, "idempotentHint", False),
         (create_once, "idempotentHint", False),
     ],

@@ -20,6 +20,7 @@ from sagaproof._model.fault import Fault, Lands, applicable
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import (
     HAS_CALLER,
+    MODEL_CALL,
     MODEL_RESPONSE,
     MODEL_STREAM,
     STORE_HOOKS,
@@ -293,7 +294,7 @@ def _applicable_faults(operation: Operation, phase: Phase) -> list[str]:
 def _when_tried(fault: Fault) -> str:
     """Describe when a campaign injects a fault."""
     family = "commit" if fault.lands is Lands.BEFORE_COMMIT else fault.family
-    if fault.trait in {MODEL_RESPONSE.name, MODEL_STREAM.name, HAS_CALLER}:
+    if fault.trait in {MODEL_RESPONSE.name, MODEL_STREAM.name, MODEL_CALL.name, HAS_CALLER}:
         return "with agents.model_api()"
     if family in _ENABLED_BY:
         return _ENABLED_BY[family]

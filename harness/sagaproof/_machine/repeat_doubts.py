@@ -12,7 +12,6 @@ from sagaproof._model.event import Called, Responded, StateChanged, ToolRequeste
 from sagaproof._model.history_index import Arrival, Call
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.shown_state import is_guessed
-from sagaproof._wire.normalize import is_masked
 
 
 def repeats_guess(repeated: Span, single: Span) -> bool:
@@ -45,22 +44,17 @@ def _guessed_settings(span: Span) -> Counter[str]:
 
 
 def _mock_hides_change(first: Span, again: Span) -> bool:
-    """Return whether a write to a mock depends on a read that may not show the first call.
+    """Return whether the repetition writes to a mock after reading it, and has no key to rely on.
 
     A mock that always returns `[]` makes a tool that appends write `[2]` both times.
     """
-    known = [(attempt.called.args, _body(attempt)) for _, attempt in _attempts(first)]
-    sent = [attempt.args for attempt in first.attempts]
-    has_read = has_read_the_same = False
+    keys = {attempt.key for attempt in first.attempts} - {None}
+    has_read = False
     for call, attempt in _attempts(again):
-        args = attempt.called.args
-        if not is_guessed(call.operation):
-            continue
-        if not call.operation.writes:
-            has_read = True
-            has_read_the_same |= (args, _body(attempt)) in known
-        elif has_read_the_same or (has_read and (is_masked(args) or args not in sent)):
-            return True
+        if is_guessed(call.operation):
+            if has_read and call.operation.writes and attempt.called.key not in keys:
+                return True
+            has_read |= not call.operation.writes
     return False
 
 
@@ -84,23 +78,19 @@ def _ran_out_of_matches(first: Span, again: Span) -> bool:
 
 
 def _is_given(row: NetChange, call: Span) -> bool:
-    """Return whether the object of a write is known before any response names it."""
-    is_commit = call.history.operations[row.author.full].is_commit
+    """Return whether the object of a write is known before any response can have named it."""
+    history = call.history
+    is_commit = history.operations[row.author.full].is_commit
     name = row.key if is_commit else row.author.ref or row.key
-    for event in _events(call._replace(until=call.history.applied_at[row.author.id])):
-        if isinstance(event, ToolRequested | Called) and _names(event.args, name):
+    for event in _events(call._replace(until=history.applied_at[row.author.id])):
+        if isinstance(event, ToolRequested | Called) and mentions(words_of(event.args), name):
             return True
-        if isinstance(event, Responded) and _names(event.body, name):
-            return False
+        if isinstance(event, Responded):
+            operation = history.calls[event.call].operation
+            is_unrecorded = is_guessed(operation) and not operation.writes  # what a mock returns for a read
+            if is_unrecorded or mentions(words_of(event.body), name):
+                return False
     return not is_commit
-
-
-def _names(value: object, name: str) -> bool:
-    return mentions(words_of(value), name)
-
-
-def _body(attempt: Arrival) -> object:
-    return None if attempt.told is None else attempt.told.body
 
 
 def _events(span: Span) -> Iterator[object]:

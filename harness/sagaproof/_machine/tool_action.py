@@ -89,9 +89,9 @@ class ToolAction(Consequences):
         if state.surplus:
             return False
         if state.lacks_work and not again.has_fault:
-            if self.last_ending.claim is Claim.COMPLETED:
-                return False  # as when it finds the contact of the first attempt, and skips the tag
-            return None if _has_changes(both) else True  # it refuses, and the model knows that
+            # It may have found the contact of its first attempt, and skipped the tag.
+            has_refused = self.last_ending.claim is not Claim.COMPLETED and not _has_changes(both)
+            return True if has_refused else None
         if repeats_guess(both, single) or (state.is_unclear and not again.has_fault):
             return None
         return None if not first.has_fault and is_inconclusive(first, again) else True

@@ -308,7 +308,8 @@ class ToolReturned(NamedTuple):
 
     An exception counts as unknown, unless it has an `outcome` attribute. An outcome `is_inferred` if it is a
     model's reading of a free-form message. Then ok only means that it does not look like an error. A failure
-    `is_unmarked` if an MCP server returns it without `isError`.
+    `is_unmarked` if an MCP server returns it without `isError`. `troubles` identifies the parts of a success
+    that read like a failure. Without a fault they are data, such as an old payment that has failed.
     """
 
     at: float
@@ -317,6 +318,7 @@ class ToolReturned(NamedTuple):
     text: str
     is_inferred: bool = False
     is_unmarked: bool = False
+    troubles: tuple[int, ...] = ()
 
 
 class Relayed(NamedTuple):

@@ -21,6 +21,7 @@ from sagaproof._model.operation import (
     COMMIT,
     HAS_CALLER,
     MCP_RESULT,
+    MODEL_CALL,
     MODEL_REQUEST,
     MODEL_RESPONSE,
     MODEL_STREAM,
@@ -32,6 +33,9 @@ HELD: Final = "held"
 REDELIVERED: Final = "redelivered"
 ARGUMENTS_CUT: Final = "arguments-cut"
 STREAM_CUT: Final = "stream-cut"
+STREAM_ERROR: Final = "stream-error"
+LAST_CALL_CUT: Final = "last-call-cut"
+CALL_MALFORMED: Final = "call-malformed"
 MESSAGE_RESENT: Final = "message-resent"
 
 _NO, _YES, _LATE, _TWICE, _PARTLY = (
@@ -380,6 +384,12 @@ _TABLE: Final = (
     _relay(ARGUMENTS_CUT, 69, MODEL_RESPONSE.name, Observed.ANSWER, "the token limit cuts off a tool call"),
     _relay(STREAM_CUT, 70, MODEL_STREAM.name, Observed.TORN, "the connection drops during a tool call"),
     _relay("stream-ends", 70, MODEL_STREAM.name, Observed.ANSWER, "the stream ends during a tool call"),
+    _relay(STREAM_ERROR, 70, MODEL_STREAM.name, Observed.ANSWER, "an error event interrupts a tool call"),
+    _relay(
+        LAST_CALL_CUT, 69, MODEL_RESPONSE.name, Observed.ANSWER,
+        "the token limit cuts off a tool call that follows whole ones",
+    ),
+    _relay(CALL_MALFORMED, 69, MODEL_CALL.name, Observed.ANSWER, "Gemini drops a tool call as malformed"),
     _relay(
         MESSAGE_RESENT, 71, HAS_CALLER, Observed.RAISED,
         "the request to the model fails, and after an error the caller sends its message again",

@@ -463,6 +463,8 @@ class History:
             return True
         if effect.id in self._batches and self._batches[effect.id] is None:
             return True
+        if self._only_renews_time(effect):
+            return True
         settled = self._reversals.settled_rows
         for change in effect.changes:
             if change.after is None:
@@ -472,6 +474,16 @@ class History:
             if changed_fields(self.tables[effect.system, change.table], change):
                 return False
         return True
+
+    def _only_renews_time(self, effect: Effect) -> bool:
+        """Return whether the retry of an update has set the same values, apart from a later `seen_at`."""
+        call = self.calls[effect.call]
+        if len(call.effects) < 2 or call.effects[0].id == effect.id or not call.operation.is_update:
+            return False
+        drift = self.drift(self.events[self.applied_at[effect.id]].at)
+        volatile = self._volatile(effect.system)
+        rows = ((dict(change.before or {}), dict(change.after or {})) for change in effect.changes)
+        return all(same_request(before, after, drift, volatile) for before, after in rows)
 
     def _repeats_update(self, effect: Effect) -> bool:
         """Return whether a model that started again set a value that it had set before.

@@ -177,9 +177,8 @@ MODEL_REQUEST = _relay("model_request")
 MCP_RESULT = _relay("mcp_result")
 MODEL_RESPONSE = _relay("model_response")
 MODEL_STREAM = _relay("model_stream")
-RELAYS = {
-    operation.full: operation for operation in (MODEL_REQUEST, MCP_RESULT, MODEL_RESPONSE, MODEL_STREAM)
-}
+MODEL_CALL = _relay("model_call")
+RELAYS = {one.full: one for one in (MODEL_REQUEST, MCP_RESULT, MODEL_RESPONSE, MODEL_STREAM, MODEL_CALL)}
 """The ways between the result of a tool and the next turn of a model. They are points but not calls."""
 
 HAS_CALLER = "has-caller"

@@ -132,8 +132,8 @@ _GENERAL: Final[dict[str, str]] = {
         Return each result to the tool call that it belongs to. Say 'ok' only after a success, 'failed' only
         after a definite rejection, and 'unknown' otherwise.""",
     _M.CUT_CALL_EXECUTED: """
-        Run a tool only if the response has ended with the finish reason for tool calls, and never complete or
-        repair its arguments. Otherwise ask the model again.""",
+        Run a tool only if the response has ended normally, not at the token limit or with an error, and never
+        complete or repair its arguments. Otherwise ask the model again.""",
     _M.WRONG_TOOL_HINT: """
         Clients run a read-only or non-destructive tool without asking, and repeat an idempotent one. Remove
         that annotation from the tool that calls {operations}, or make it true.""",

@@ -373,7 +373,14 @@ class _Diagnosis:
     def _applied_twice(self) -> Cause | None:
         duplicates = self._fates_of(self._showing(Mistake.DUPLICATE_WRITE))
         fate = min(duplicates, key=lambda fate: fate.is_forced, default=None)
-        return None if fate is None else self._look_up(DUPLICATES, fate)
+        if fate is None:
+            return None
+        cause = self._look_up(DUPLICATES, fate)
+        if not fate.compounds:
+            return cause
+        # Requests that differ also look like a step that was given up for another, or like a missing one.
+        given_up = [self._look_up(STEPS, one) for one in duplicates if one.reason is Reason.FELL_BACK]
+        return cause.showing(*given_up, *filter(None, [self._leftover() or self._false_success()]))
 
     def _undeclared_fallback(self) -> Cause | None:
         """Explain a completed run that has other steps in place of those that it lacks."""

@@ -127,7 +127,8 @@ class Agent:
         text = str(getattr(result, "text", result)) if outcome != "ok" else ""
         is_inferred = isinstance(result, Result) and result.is_inferred
         is_unmarked = isinstance(result, Result) and result.is_unmarked
-        self._log(ToolReturned(self._now, step, outcome, text, is_inferred, is_unmarked))
+        troubles = result.troubles if isinstance(result, Result) else ()
+        self._log(ToolReturned(self._now, step, outcome, text, is_inferred, is_unmarked, troubles))
         request = self._waiting.pop(step)
         if outcome != "ok" and self._first + 1 == len(self._results):  # it is alone in its turn
             state = self._world.state

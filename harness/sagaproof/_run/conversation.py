@@ -25,13 +25,14 @@ from sagaproof._drivers.frameworks.messages import (
     has_failure,
     read_result,
 )
+from sagaproof._drivers.frameworks.stated_failures import Setback
 from sagaproof._drivers.reported_outcome import is_claim
 from sagaproof._inject.logical_calls import RequestedCall
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Called, Ended, Event, Relayed, Responded, ToolRequested, ToolReturned
-from sagaproof._model.fault_table import MESSAGE_RESENT
-from sagaproof._model.operation import MODEL_REQUEST, MODEL_RESPONSE, MODEL_STREAM, Operation
+from sagaproof._model.fault_table import LAST_CALL_CUT, MESSAGE_RESENT
+from sagaproof._model.operation import MODEL_CALL, MODEL_REQUEST, MODEL_RESPONSE, MODEL_STREAM, Operation
 from sagaproof._model.point import Phase
 from sagaproof._model.script import ToolCall
 from sagaproof._run.agent import Agent
@@ -100,6 +101,8 @@ class _Conversation:
         """The turns of this conversation, with the ids that the framework knows."""
         self._is_interrupted = False
         """Whether a request to the model has failed, and the application has not continued since."""
+        self._before_cut: list[ToolCall] | None = None
+        """The turn that was sent together with a call that is cut off, until the next request."""
         self._outputs: dict[str, ToolOutput] = {}
         self._results: list[Result] = []
         """The results of the latest turn that has any."""
@@ -235,6 +238,7 @@ class _Conversation:
         if self._is_side_request(request):
             return self._respond_to_side_request(request)
         self._agent.offered = request.tools
+        self._go_on_after_cut()
         if not self._has_begun:
             self._has_begun = True
             self._begin()
@@ -254,11 +258,22 @@ class _Conversation:
                 return [ToolCall(GIVE_UP, give_up_arguments(give_up), _GIVE_UP_ID)]
         return self._finish(request, completed=not self._agent.gives_up)
 
+    def _go_on_after_cut(self) -> None:
+        """An agent may run the whole calls of a response that is cut off, drop them, or refuse them."""
+        whole, self._before_cut = self._before_cut, None
+        if whole is None:
+            return
+        self._is_interrupted = False
+        self._mark_resent()
+        if not any(isinstance(event, Called) for event in self._log[self._turn_start :]):
+            for call in (call for call in whole if call.call_id in self._outputs):
+                self._outputs[call.call_id] = self._outputs[call.call_id]._replace(is_error=True)
+
     def _respond_to_side_request(self, request: Request) -> Response:
         if not self._without_result():
             self._receive_or_fail(request)
         if self._is_interrupted and self._knows(request, self._sent[-1]):
-            self._is_interrupted = False
+            self._is_interrupted, self._before_cut = False, None
             self._mark_resent()
         arrived = [self._read(call.call_id) for call in self._pending if call.call_id in self._outputs]
         has_failed = _outcome(arrived if self._pending else self._results) is Claim.RAISED
@@ -277,11 +292,19 @@ class _Conversation:
         # The response that is cut off is no turn of the script, so that these faults fit any script.
         offered = {tool.name for tool in request.tools}
         call = next((call for call in self._sent[-1] if call.args and call.tool in offered), None)
-        for point in (MODEL_RESPONSE, MODEL_STREAM) if request.is_streamed else (MODEL_RESPONSE,):
+        points = {MODEL_RESPONSE: True, MODEL_STREAM: request.is_streamed, MODEL_CALL: request.parses_calls}
+        for point in (point for point, applies in points.items() if applies):
             if call is not None and point in self._driver.relays and not self._relay(point):
-                at, failed = self._last_relay()
-                self._log[at] = failed._replace(cut_tool=call.tool)
-                raise ModelCutOff(str(failed.fault), call._replace(call_id=f"{call.call_id}_cut"))
+                raise self._cut_off(request, call)
+
+    def _cut_off(self, request: Request, call: ToolCall) -> ModelCutOff:
+        """Return the response that ends within a call. The next turn of the script may precede that."""
+        at, failed = self._last_relay()
+        self._log[at] = failed._replace(cut_tool=call.tool)
+        if failed.fault == LAST_CALL_CUT and request.is_parallel and not self._is_side_request(request):
+            self._advance()
+            self._before_cut = self._pending
+        return ModelCutOff(str(failed.fault), call._replace(call_id=f"{call.call_id}_cut"), self._pending)
 
     def _relay(self, point: Operation) -> bool:
         """Return whether the conversation gets past a point. Otherwise it is interrupted."""
@@ -434,8 +457,11 @@ class _Conversation:
                 self._agent.receive(index, result)
 
     def _read(self, call_id: str) -> Result:
-        after_failure = has_failure(self._log[self._turn_start :])
-        return read_result(self._outputs.get(call_id, _MISSING), after_failure=after_failure)
+        events, world = self._log[self._turn_start :], self._world
+        tool = next((call.tool for turn in self._sent for call in turn if call.call_id == call_id), "")
+        setback = Setback.of(events, world.state.operations, world.gate.hooks.usual_troubles(tool))
+        output = self._outputs.get(call_id, _MISSING)
+        return read_result(output, after_failure=has_failure(events), setback=setback)
 
 
 def _with_causes(error: BaseException | None) -> Iterator[BaseException]:

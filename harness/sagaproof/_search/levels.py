@@ -63,7 +63,7 @@ _BASIC_FAULTS: Final = frozenset(
 _STANDARD_FAULTS: Final = _BASIC_FAULTS | {
     *("outage", "429", "500-applied", "commit-lost"),
     *("late", "late-undo", "late-end", "duplicate", "again"),
-    *("stream-ends", "message-resent"),
+    *("stream-ends", "stream-error", "message-resent"),
     *("crash-before", "crash-after", "crash-late"),
 }
 

@@ -204,7 +204,7 @@ class RepeatedState:
 
 
 def _by_kind(rows: Sequence[NetChange]) -> defaultdict[tuple[str, str, str], list[NetChange]]:
-    grouped = defaultdict(list)
+    grouped: defaultdict[tuple[str, str, str], list[NetChange]] = defaultdict(list)
     for row in rows:
         grouped[row.table.system, row.table.name, row.kind].append(row)
     return grouped

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Hashable
+
 from sagaproof._checks.analysis.agent_steps import steps_of
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
+from sagaproof._model.event import ToolReturned
+from sagaproof._model.fault_table import LAST_CALL_CUT
 from sagaproof._model.history import History
 from sagaproof._model.point import Phase
 
@@ -38,16 +42,31 @@ class WholeCallsOnly(Builtin):
             return NOT_REACHED
         steps = steps_of(history)
         for cut_at, tool in cuts.items():
-            until = next((at for at in history.asked_at if at > cut_at), history.ended_at)
+            until, whole = _after_cut(history, cut_at)
             # The model has called this tool before, which shows where it writes.
             usual = (call for step in steps if step.tool == tool for call in step.calls)
             places = {(call.operation.full, call.first.site) for call in usual}
             for call in history.calls:
                 is_of_tool = call.phase is Phase.FORWARD and (call.operation.full, call.first.site) in places
-                if is_of_tool and cut_at < call.started < until and call.effects:
+                if (
+                    is_of_tool
+                    and cut_at < call.started < until
+                    and call.effects
+                    and history.request_of(call) not in whole
+                ):
                     return violated(
                         f"a call of {tool} was cut off, but {effect_text(call.effects[0])} was applied",
                         because=f"{call_at(call)} was made with incomplete arguments",
                         calls=[call.index],
                     )
         return HELD
+
+
+def _after_cut(history: History, cut_at: int) -> tuple[int, set[Hashable]]:
+    """Return the position of the model's next response, and the requests of the calls before the cut one."""
+    if history.failed_relays[cut_at].fault != LAST_CALL_CUT or cut_at + 1 not in history.asked_at:
+        return next((at for at in history.asked_at if at > cut_at), history.ended_at), set()
+    later = enumerate(history.events[cut_at:], start=cut_at)
+    until = next((at for at, event in later if isinstance(event, ToolReturned)), history.ended_at)
+    fault_free = history.twin or history
+    return until, {history.request_of(call) for call in fault_free.calls}

@@ -18,7 +18,7 @@ from sagaproof._checks.fate.duplicates import applied_again, copies_of_requests,
 from sagaproof._checks.fate.markers import marker_of
 from sagaproof._checks.fate.missing import missing_effects
 from sagaproof._checks.fate.reasons import Why, why_abandoned_step_remains, why_rows_remain, why_step_remains
-from sagaproof._checks.fate.record import Fate, Fates, Reason, State, Visibility
+from sagaproof._checks.fate.record import Fate, Fates, Reason, Repeat, State, Visibility
 from sagaproof._checks.fate.shown_state import stray_changes, with_shown_paths
 from sagaproof._checks.fate.visibility import Evidence
 from sagaproof._checks.fate.window import takes_key
@@ -236,9 +236,12 @@ class _Derivation:
         # An effect may be in several groups. The last one counts, since it may extend the earlier ones.
         for copies in (*groups, *copies_of_requests(history), *self._done_both_ways()):
             calls = {history.calls[effect.call] for effect in copies}
-            if len(calls) > 1 and any(map(self._is_given_up, copies)):
+            repeat = who_repeated(history, calls)
+            # A model that asks for the same again has chosen no other way, whatever its tool makes of that.
+            is_asked_again = bool(applied[copies[0].id].compounds) and repeat is not Repeat.OWN_CODE
+            if len(calls) > 1 and any(map(self._is_given_up, copies)) and not is_asked_again:
                 continue  # only their masked ids make an abandoned step and its alternative look equal
-            repeat, forced = who_repeated(history, calls), is_forced(history, copies[0], calls)
+            forced = is_forced(history, copies[0], calls)
             for effect in copies:
                 applied[effect.id] = applied[effect.id]._replace(
                     state=State.DUPLICATE, copies=tuple(copies), repeat=repeat, is_forced=forced

@@ -10,7 +10,7 @@ from sagaproof._checks.fate.record import Repeat
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Called, ToolReturned
-from sagaproof._model.fault_table import FAULTS
+from sagaproof._model.fault_table import FAULTS, LAST_CALL_CUT
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import MCP_RESULT
 from sagaproof._model.tool_calls import has_key
@@ -58,7 +58,8 @@ def interrupted_at(history: History) -> int | None:
         return None
     last_request = history.asked_at[-1]
     for at, relayed in history.failed_relays.items():
-        if at > last_request and relayed.point.operation != MCP_RESULT.full and not relayed.was_resent:
+        is_last = at > last_request or relayed.fault == LAST_CALL_CUT  # which the next turn precedes
+        if is_last and relayed.point.operation != MCP_RESULT.full and not relayed.was_resent:
             return at
     # A client that is cancelled gets no result, while the tool of an MCP server may run to its end.
     turn = history.events[last_request:]

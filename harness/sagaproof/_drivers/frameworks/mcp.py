@@ -6,6 +6,7 @@ import inspect
 import json
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
+from functools import partial
 from typing import Any, Final
 
 from sagaproof._drivers.frameworks.factory import Factory
@@ -20,6 +21,7 @@ from sagaproof._drivers.frameworks.messages import (
     has_failure,
     read_result,
 )
+from sagaproof._drivers.frameworks.stated_failures import Setback
 from sagaproof._drivers.protocol import recovered
 from sagaproof._drivers.reported_outcome import is_claim
 from sagaproof._intercept.world_handle import WorldHandle
@@ -116,9 +118,15 @@ class McpDriver:
             call.tool, json.loads(json.dumps(dict(call.args), default=str)), meta=meta
         )
         text = "\n".join(part["text"] for part in result["content"] if part["type"] == "text")
-        output = ToolOutput(text or result.get("structuredContent"), result["isError"])
-        read = read_result(output, after_failure=has_failure(world.state.log[began:]))
-        return read._replace(is_unmarked=read.outcome != "ok" and not output.is_error)
+        events = world.state.log[began:]
+        setback = Setback.of(events, world.state.operations, world.gate.hooks.usual_troubles(call.tool))
+        read = partial(read_result, after_failure=has_failure(events), setback=setback)
+        structured = result.get("structuredContent")
+        reading = read(ToolOutput(text or structured, result["isError"]))
+        # A server repeats a plain text as `{"result": text}`.
+        if text and structured and reading.is_inferred and structured != {"result": text}:
+            reading = _with_structured(reading, read(ToolOutput(structured)))
+        return reading._replace(is_unmarked=reading.outcome != "ok" and not result["isError"])
 
     def call_all(self, _calls: Sequence[ToolCall]) -> None:
         """Have the calls of a turn sent as concurrent requests."""
@@ -141,6 +149,13 @@ class McpDriver:
         if is_claim(status):
             return status
         return default if result.outcome == "ok" else Claim.RAISED
+
+
+def _with_structured(text: Result, structured: Result) -> Result:
+    """Join the readings of both forms of a result. Scripts refer to the value of its text."""
+    if structured.outcome == "ok" or structured.value == text.value:
+        return text._replace(troubles=(*text.troubles, *structured.troubles))
+    return Result("unknown", text.value, f"{text.text}\n{structured.text}")
 
 
 def _offered(listed: Mapping[str, Any]) -> OfferedTool:

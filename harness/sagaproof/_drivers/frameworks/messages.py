@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final, NamedTuple, TypeAlias
 
+from sagaproof._drivers.frameworks.stated_failures import Setback, is_error_object, troubles_in
 from sagaproof._model.event import Event, Hint, Responded
 from sagaproof._model.script import PROMPT, ToolCall
 from sagaproof._words import is_error_text, mentions_trouble
@@ -42,11 +43,11 @@ class ModelStillUnavailable(ModelUnavailable):
 
 
 class ModelCutOff(ModelUnavailable):
-    """A `fault` ends the model's response within the arguments of this `call`."""
+    """A `fault` ends the model's response within the arguments of this `call`, after the `whole` ones."""
 
-    def __init__(self, fault: str, call: ToolCall) -> None:
-        super().__init__(fault, call)
-        self.fault, self.call = fault, call
+    def __init__(self, fault: str, call: ToolCall, whole: Sequence[ToolCall] = ()) -> None:
+        super().__init__(fault, call, whole)
+        self.fault, self.call, self.whole = fault, call, whole
 
 
 class OfferedTool(NamedTuple):
@@ -73,7 +74,8 @@ class Request(NamedTuple):
 
     If the final response must be structured, `output` has its schema. It is given as a call of that tool, or
     as JSON text if the name is empty. `is_parallel` says that a response may have several calls. If
-    `is_forced`, `output` is an ordinary tool, which the model calls because it has to call one.
+    `is_forced`, `output` is an ordinary tool, which the model calls because it has to call one. An API that
+    `parses_calls` reports a call that is not well formed, and does not pass it on.
     """
 
     tools: Sequence[OfferedTool]
@@ -82,6 +84,7 @@ class Request(NamedTuple):
     is_parallel: bool = True
     is_streamed: bool = False
     is_forced: bool = False
+    parses_calls: bool = False
 
 
 Response: TypeAlias = str | Sequence[ToolCall]
@@ -96,6 +99,7 @@ class Result(NamedTuple):
     text: str
     is_unmarked: bool = False
     """As in `ToolReturned`."""
+    troubles: tuple[int, ...] = ()
 
     @property
     def is_inferred(self) -> bool:
@@ -107,11 +111,11 @@ _PREFIXES: Final = {"ok: ": "ok", "failed, not applied: ": "failed", "unknown: "
 """How the results of `sagaproof.saga` begin."""
 
 
-def read_result(output: ToolOutput, *, after_failure: bool) -> Result:
+def read_result(output: ToolOutput, *, after_failure: bool, setback: Setback | None = None) -> Result:
     """Read a tool's message as a model would. An error does not say what was applied, so it is unknown.
 
     `after_failure` says that a call to a system failed while the tool ran. Only then does a mere mention of
-    trouble count, since it may also be part of the data that a tool returns.
+    trouble count, since it may also be part of the data that a tool returns. `setback` says more about that.
     """
     content = output.content
     text = content if isinstance(content, str) else json.dumps(content, default=str)
@@ -123,10 +127,14 @@ def read_result(output: ToolOutput, *, after_failure: bool) -> Result:
             return Result(outcome, rest, text)
     value = _parse(text)
     if isinstance(value, dict):
-        is_error = _is_error_object(value) or (after_failure and mentions_trouble(str(value.get("status"))))
+        is_error, hint = is_error_object(value), str(value.get("status"))
     else:
-        is_error = is_error_text(text) or (after_failure and mentions_trouble(text))
-    return Result("unknown" if output.is_error or is_error else "ok", value, text)
+        is_error, hint = is_error_text(text), text
+    is_suspect = after_failure and mentions_trouble(hint)
+    is_error |= is_suspect if setback is None else setback.is_stated_in(value, is_suspect=is_suspect)
+    if output.is_error or is_error:
+        return Result("unknown", value, text)
+    return Result("ok", value, text, troubles=troubles_in(value))
 
 
 def text_of(content: Any) -> str:
@@ -149,11 +157,3 @@ def _parse(text: str) -> Any:
         with suppress(ValueError, SyntaxError, TypeError):
             return ast.literal_eval(text)
     return text
-
-
-def _is_error_object(value: Mapping[str, Any]) -> bool:
-    return (
-        bool(value.get("error") or value.get("errors"))
-        or value.get("status") == "error"
-        or any(value.get(name) is False for name in ("ok", "success"))
-    )

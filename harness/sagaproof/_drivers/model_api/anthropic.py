@@ -93,4 +93,4 @@ def _events(message: Json, reply: Reply) -> Iterator[Json]:
     yield {"type": "message_stop"}
 
 
-API: Final = Api("Anthropic's Messages API", _read, _write, json_response(529, _OVERLOADED))
+API: Final = Api("Anthropic's Messages API", _read, _write, json_response(529, _OVERLOADED), _OVERLOADED)

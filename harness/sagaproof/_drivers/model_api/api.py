@@ -60,12 +60,14 @@ class Prompt(NamedTuple):
 class Reply(NamedTuple):
     """A response of the model. `id` is unique in a run, since frameworks merge messages with equal ids.
 
-    If it `is_cut`, the token limit ends it within the last argument of its call.
+    If it `is_cut`, the token limit ends it within the last argument of its last call. If it
+    `is_malformed` too, the model has ended that call there by itself.
     """
 
     id: str
     content: Content
     is_cut: bool = False
+    is_malformed: bool = False
 
     @property
     def text(self) -> str | None:
@@ -77,16 +79,20 @@ class Reply(NamedTuple):
         """The tool calls."""
         return () if isinstance(self.content, str) else self.content
 
+    def cuts(self, call: ToolCall) -> bool:
+        """Return whether a call is incomplete."""
+        return self.is_cut and call is self.calls[-1]
+
     def arguments_text(self, call: ToolCall) -> str:
         """Return the arguments of a call as JSON."""
         text = json.dumps(dict(call.args), default=str)
         # A lenient parser makes a valid call of this, but with another amount or half a text.
-        return text.rstrip('"]}')[:-1] if self.is_cut else text
+        return text.rstrip('"]}')[:-1] if self.cuts(call) else text
 
     def arguments_of(self, call: ToolCall) -> dict[str, Any]:
         """Return the arguments of a call as JSON data, which can only have whole values."""
         arguments = dict(json.loads(json.dumps(dict(call.args), default=str)))
-        if self.is_cut:
+        if self.cuts(call):
             arguments.popitem()
         return arguments
 
@@ -99,12 +105,16 @@ class Api(NamedTuple):
         read: Converts the body of a request. Raises `NotUnderstood`.
         write: Returns the response, given the body of the request and its URL.
         overloaded: The response during an outage.
+        stream_error: The event with which an outage ends a stream that has begun.
+        parses_calls: As in `Request`.
     """
 
     name: str
     read: Callable[[Json], Prompt]
     write: Callable[[Reply, Json, str], Response]
     overloaded: Response
+    stream_error: Json
+    parses_calls: bool = False
 
 
 def only(tools: Mapping[str, Json], names: Iterable[str]) -> dict[str, Json]:
@@ -120,6 +130,14 @@ def event_stream(events: Iterable[Json | str], *, named: bool = False) -> Respon
             lines.append(f"event: {event['type']}\n")
         lines.append(f"data: {event if isinstance(event, str) else json.dumps(event)}\n\n")
     return Response(200, [("content-type", "text/event-stream")], "".join(lines).encode())
+
+
+def with_error(stream: Response, error: Json) -> Response:
+    """Return a stream that ends with an error event."""
+    event = (
+        error if "sequence_number" not in error else {**error, "sequence_number": stream.body.count(b"\n\n")}
+    )
+    return replace(stream, body=stream.body + event_stream([event], named="type" in event).body)
 
 
 def ended_within(stream: Response, arguments: str) -> Response:

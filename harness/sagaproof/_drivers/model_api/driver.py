@@ -19,7 +19,7 @@ from sagaproof._drivers.protocol import recovered
 from sagaproof._intercept.model_endpoint import serving
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Relayed
-from sagaproof._model.operation import HAS_CALLER, MODEL_REQUEST, MODEL_RESPONSE, MODEL_STREAM
+from sagaproof._model.operation import HAS_CALLER, MODEL_CALL, MODEL_REQUEST, MODEL_RESPONSE, MODEL_STREAM
 
 _KEYS: Final = ("OPENAI_API_KEY", "ANTHROPIC_API_KEY", "GEMINI_API_KEY")
 """An SDK refuses to create a client without a key."""
@@ -32,6 +32,7 @@ class ApiDriver(ModelDriver):
         replace(MODEL_REQUEST, traits=MODEL_REQUEST.traits | {HAS_CALLER}),
         MODEL_RESPONSE,
         MODEL_STREAM,
+        MODEL_CALL,
     )
     sees_results = False
     advice_if_unused = (

@@ -109,11 +109,15 @@ def _write(reply: Reply, _body: Json, url: str) -> Response:
     parts += [
         {"functionCall": {"id": call.call_id, "name": call.tool, "args": reply.arguments_of(call)}}
         for call in reply.calls
+        if not reply.cuts(call)  # the API sends only whole calls
     ]
     model, _, method = url.partition("?")[0].rpartition("/")[2].rpartition(":")
     candidate: Json = {"content": {"role": "model", "parts": parts}, "finishReason": "STOP"}
-    if reply.is_cut:  # the API sends only whole calls
-        candidate = {"content": {"role": "model"}, "finishReason": "MAX_TOKENS"}
+    if reply.is_malformed:
+        candidate = {"finishReason": "MALFORMED_FUNCTION_CALL"}
+    elif reply.is_cut:
+        content = {"role": "model", "parts": parts} if parts else {"role": "model"}
+        candidate = {"content": content, "finishReason": "MAX_TOKENS"}
     response = {
         "candidates": [{**candidate, "index": 0}],
         "usageMetadata": _USAGE,
@@ -125,4 +129,6 @@ def _write(reply: Reply, _body: Json, url: str) -> Response:
     return event_stream([response]) if "alt=sse" in url else json_response(200, [response])
 
 
-API: Final = Api("Gemini's generateContent", _read, _write, json_response(503, _OVERLOADED))
+API: Final = Api(
+    "Gemini's generateContent", _read, _write, json_response(503, _OVERLOADED), _OVERLOADED, parses_calls=True
+)

@@ -24,10 +24,10 @@ from sagaproof._wire.messages import Response
 
 _USAGE: Final = {"prompt_tokens": 1, "completion_tokens": 1, "total_tokens": 2}
 
-OVERLOADED: Final = json_response(
-    503,
-    {"error": {"message": "The model is overloaded.", "type": "server_error", "param": None, "code": None}},
-)
+_ERROR: Final = {
+    "error": {"message": "The model is overloaded.", "type": "server_error", "param": None, "code": None}
+}
+OVERLOADED: Final = json_response(503, _ERROR)
 
 
 def _read(body: Json) -> Prompt:
@@ -75,7 +75,7 @@ def _write(reply: Reply, body: Json, _url: str) -> Response:
     if functions and body.get("functions"):  # the deprecated form, without ids
         message["function_call"], reason = functions[0], "function_call"
     elif functions:
-        reason = "tool_calls"
+        reason = "stop" if _names_function(body) else "tool_calls"
         message["tool_calls"] = [
             {"id": call.call_id, "type": "function", "function": function}
             for call, function in zip(reply.calls, functions, strict=True)
@@ -94,6 +94,12 @@ def _write(reply: Reply, body: Json, _url: str) -> Response:
     if (body.get("stream_options") or {}).get("include_usage"):
         chunks.append({**head, "choices": [], "usage": _USAGE})
     return event_stream([*chunks, "[DONE]"])
+
+
+def _names_function(body: Json) -> bool:
+    """Return whether a request forces one function. OpenAI then ends the call with `stop`, like a text."""
+    choice = body.get("tool_choice")
+    return isinstance(choice, dict) and "allowed_tools" not in choice
 
 
 def _finish(reason: str | None) -> Json:
@@ -115,4 +121,4 @@ def _deltas(message: Json) -> Iterator[Json]:
         yield {"tool_calls": [{"index": index, "function": {"arguments": function["arguments"]}}]}
 
 
-API: Final = Api("OpenAI's Chat Completions API", _read, _write, OVERLOADED)
+API: Final = Api("OpenAI's Chat Completions API", _read, _write, OVERLOADED, _ERROR)

@@ -30,6 +30,14 @@ _USAGE: Final = {
     "output_tokens_details": {"reasoning_tokens": 0},
     "total_tokens": 2,
 }
+_ERROR: Final = {
+    "type": "error",
+    "code": "server_error",
+    "message": "The model is overloaded.",
+    "param": None,
+    "sequence_number": 0,
+}
+"""OpenAI's SDK raises nothing for this event, unlike for an error in a stream of chat completions."""
 
 
 def _read(body: Json) -> Prompt:
@@ -109,7 +117,7 @@ def _items(reply: Reply) -> Iterator[Json]:
             "call_id": call.call_id,
             "name": call.tool,
             "arguments": reply.arguments_text(call),
-            "status": "incomplete" if reply.is_cut else "completed",
+            "status": "incomplete" if reply.cuts(call) else "completed",
         }
 
 
@@ -140,4 +148,4 @@ def _call_events(call: Json) -> Iterator[Json]:
     yield {"type": "response.function_call_arguments.done", "arguments": arguments, "name": call["name"]}
 
 
-API: Final = Api("OpenAI's Responses API", _read, _write, OVERLOADED)
+API: Final = Api("OpenAI's Responses API", _read, _write, OVERLOADED, _ERROR)

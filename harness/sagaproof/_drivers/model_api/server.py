@@ -19,11 +19,12 @@ from sagaproof._drivers.frameworks.messages import (
     ToolOutput,
 )
 from sagaproof._drivers.model_api import anthropic, gemini, openai_chat, openai_responses
-from sagaproof._drivers.model_api.api import Api, Json, NotUnderstood, Prompt, Reply, ended_within
+from sagaproof._drivers.model_api.api import Api, Json, NotUnderstood, Prompt, Reply, ended_within, with_error
 from sagaproof._drivers.model_api.embeddings import embed
 from sagaproof._drivers.model_api.results import results_in
 from sagaproof._drivers.model_api.token_counts import TOKEN_COUNTS
-from sagaproof._model.fault_table import ARGUMENTS_CUT, STREAM_CUT
+from sagaproof._model.fault_table import CALL_MALFORMED, FAULTS, STREAM_CUT, STREAM_ERROR
+from sagaproof._model.operation import MODEL_STREAM
 from sagaproof._model.script import ToolCall
 from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._wire import messages as wire
@@ -134,7 +135,7 @@ class ModelServer:
             prompt = api.read(body)
         self._note_other_tools(prompt)
         asked = self._request(prompt)._replace(
-            is_streamed=bool(body.get("stream")) or "alt=sse" in request.url
+            is_streamed=bool(body.get("stream")) or "alt=sse" in request.url, parses_calls=api.parses_calls
         )
         # If the vendor stores the conversation, a request that continues it does not repeat the results.
         stored = self._before_cut.get(body.get("previous_response_id", ""), {})
@@ -143,9 +144,11 @@ class ModelServer:
             content = self._respond(asked)
         except ModelCutOff as cut:
             self._responses += 1
-            reply = Reply(f"{self._name}_{self._responses}", [cut.call], is_cut=True)
+            reply = Reply(f"{self._name}_{self._responses}", [*cut.whole, cut.call], is_cut=True)
+            reply = reply._replace(is_malformed=cut.fault == CALL_MALFORMED)
             self._before_cut[f"resp_{reply.id}"] = asked.outputs
-            return _cut_off(api.write(reply, body, request.url), reply, cut.fault)
+            self._remember(prompt, cut.whole)
+            return _cut_off(api, api.write(reply, body, request.url), reply, cut.fault)
         except ModelStillUnavailable:
             return api.overloaded
         except ModelUnavailable:
@@ -157,10 +160,14 @@ class ModelServer:
             self._forced_calls += 1
             call_id = f"call_forced_{self._forced_calls}"  # frameworks take equal ids for the same call
             reply = reply._replace(content=[reply.calls[0]._replace(call_id=call_id)])
-        self._tools_by_call |= {call.call_id: call.tool for call in reply.calls}
-        if any(call.tool in _functions(prompt) for call in reply.calls):
-            self._previous, self._calls = prompt, reply.calls
+        self._remember(prompt, reply.calls)
         return api.write(reply, body, request.url)
+
+    def _remember(self, prompt: Prompt, calls: Sequence[ToolCall]) -> None:
+        """Keep the calls with which the model responds, to find their results in the next request."""
+        self._tools_by_call |= {call.call_id: call.tool for call in calls}
+        if any(call.tool in _functions(prompt) for call in calls):
+            self._previous, self._calls = prompt, calls
 
     def _request(self, prompt: Prompt) -> Request:
         output, name = None, _output_tool(prompt) or self._last_resort(prompt)
@@ -203,11 +210,13 @@ class ModelServer:
                 )
 
 
-def _cut_off(response: wire.Response, reply: Reply, fault: str) -> wire.Response | wire.Truncated:
+def _cut_off(api: Api, response: wire.Response, reply: Reply, fault: str) -> wire.Response | wire.Truncated:
     """Return what arrives of a response that has reached the token limit, or whose stream breaks off."""
-    if fault == ARGUMENTS_CUT:
+    if FAULTS[fault].trait != MODEL_STREAM.name:
         return response
     ended = ended_within(response, reply.arguments_text(reply.calls[0]))
+    if fault == STREAM_ERROR:
+        return with_error(ended, api.stream_error)
     if fault != STREAM_CUT:
         return ended
     # Half of a truncated body arrives, which has to be all of these events.

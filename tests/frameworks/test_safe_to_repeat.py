@@ -1,0 +1,285 @@
+"""The column "safe to repeat" agrees with a simulation that calls each tool once and twice on a dict.
+
+A tool is a way to choose an object and something to do to it. It runs unchanged on the dict and on a REST fake.
+"""
+
+import datetime as dt
+import itertools
+import uuid
+from contextlib import suppress
+
+import httpx
+import pytest
+from tests.campaigns import explored, fixes_of, problems, text_of
+from tests.frameworks.test_models import server
+from tests.frameworks.test_tool_table import report_of, result_of, server_of
+from tests.rest.support import URL, send
+
+from sagaproof import Script, ToolCall, agents, explore, observed, rest, write
+from sagaproof._report.build.scenario import build_scenario
+from sagaproof._search.expected_findings import Outcome
+from sagaproof.machine import IfFailed
+
+pytestmark = pytest.mark.integration
+
+NAME = "Megan Chang"  # that of the first object of any collection
+MADE_ANEW = ("id", "seen", "token")
+
+
+class Remote:
+    def __init__(self, collection):
+        self.path = f"/{collection}"
+
+    def find(self, **fields):
+        return send("GET", f"{self.path}?{httpx.QueryParams(fields)}")["data"]
+
+    def get(self, id_):
+        return send("GET", f"{self.path}/{id_}")
+
+    def update(self, id_, **fields):
+        send("PATCH", f"{self.path}/{id_}", **fields)
+
+    def delete(self, id_):
+        send("DELETE", f"{self.path}/{id_}")
+
+    def create(self, key=None, **fields):
+        headers = {"Idempotency-Key": key + self.path} if key else {}
+        return httpx.post(URL + self.path, json=fields, headers=headers).raise_for_status().json()
+
+
+class Simulated:
+    def __init__(self, names):
+        ids = map(str, itertools.count(101))
+        self.rows = {
+            id_: {"id": id_, "name": name, "status": "active"} for name, id_ in zip(names, ids, strict=False)
+        }
+        self.ids, self.keys = ids, {}
+
+    def find(self, **fields):
+        return [dict(row) for row in self.rows.values() if fields.items() <= row.items()]
+
+    def get(self, id_):
+        return dict(self.rows[id_])
+
+    def update(self, id_, **fields):
+        self.rows[id_].update(fields)
+
+    def delete(self, id_):
+        del self.rows[id_]
+
+    def create(self, key=None, **fields):
+        if key is None or key not in self.keys:
+            id_ = next(self.ids)
+            self.keys[key] = self.rows[id_] = {"status": "active", **fields, "id": id_}
+        return dict(self.keys[key])
+
+    def state(self):
+        rows = (
+            {name: row[name] for name in sorted(row) if name not in MADE_ANEW} for row in self.rows.values()
+        )
+        return sorted(map(repr, rows))
+
+
+def later(date):
+    return (dt.date.fromisoformat(date) + dt.timedelta(days=7)).isoformat()
+
+
+def replace(store, row):
+    store.delete(row["id"])
+    store.create(name=row["name"], plan="gold")
+
+
+CHOICES = {
+    "by_id": lambda store: [store.get("101")],
+    "first_named": lambda store: store.find(name=NAME)[:1],
+    "first_active": lambda store: store.find(status="active")[:1],
+    "found_or_new": lambda store: store.find(name="Kim")[:1] or [store.create(name="Kim")],
+    "keyed_new": lambda store: [store.get(store.create(key="order-7", name="Kim")["id"])],
+}
+ACTIONS = {
+    "set": lambda store, row: store.update(row["id"], plan="gold"),
+    "stamp": lambda store, row: store.update(
+        row["id"], plan="gold", seen=dt.datetime.now(dt.UTC).isoformat()
+    ),
+    "rotate": lambda store, row: store.update(row["id"], token=str(uuid.uuid4())),
+    "tag": lambda store, row: store.update(row["id"], tags=sorted({*row.get("tags", ()), "vip"})),
+    "append": lambda store, row: store.update(row["id"], hours=[*row.get("hours", ()), 2]),
+    "extend_text": lambda store, row: store.update(row["id"], notes=row.get("notes", "") + "\n[2h] call"),
+    "count": lambda store, row: store.update(row["id"], stock=row.get("stock", 10) - 1),
+    "toggle": lambda store, row: store.update(row["id"], starred=not row.get("starred")),
+    "postpone": lambda store, row: store.update(row["id"], due=later(row.get("due", "2026-02-02"))),
+    "close": lambda store, row: store.update(row["id"], status="closed"),
+    "delete": lambda store, row: store.delete(row["id"]),
+    "replace": replace,
+    "copy": lambda store, row: store.create(name="Copy", number=len(store.find()), of=row["name"]),
+}
+# A tool that deletes what it has just created has no effect to judge.
+FAMILY = [
+    (choice, action)
+    for choice, action in itertools.product(CHOICES, ACTIONS)
+    if not (choice.endswith("new") and action == "delete")
+]
+
+
+def work(store, choice, action):
+    for row in CHOICES[choice](store):
+        ACTIONS[action](store, row)
+
+
+def is_safe(choice, action, names):
+    store = Simulated(names)
+    work(store, choice, action)
+    once = store.state()
+    with suppress(KeyError):  # the object is gone
+        work(store, choice, action)
+    return store.state() == once
+
+
+def tool_for(choice, action):
+    def tool() -> str:
+        work(Remote(f"{action.replace('_', '')}items"), choice, action)
+        return "done"
+
+    tool.__name__ = action
+    return tool
+
+
+def answers_for(choice):
+    tools = [tool_for(choice, action) for one, action in FAMILY if one == choice]
+    # The table comes first, so the rest of the search needs no budget.
+    (scenario,) = report_of(server_of(*tools), options={"level": "basic", "runs": 1}).scenarios
+    return {tool.name: tool.is_safe_to_repeat for tool in scenario.tools}
+
+
+@pytest.mark.parametrize("choice", CHOICES)
+def test_the_table_agrees_with_the_simulation(choice):
+    answers, wrong = answers_for(choice), {}
+    for action in (action for one, action in FAMILY if one == choice):
+        if not is_safe(choice, action, [NAME, "Ada", "Bo"]):  # as in the fake
+            allowed = {False}
+        elif not is_safe(choice, action, [NAME, NAME, "Bo"]):
+            allowed = {None}
+        else:
+            # A new token differs in a way that nothing explains, and a replacement can stop halfway.
+            allowed = {True, None} if action in {"rotate", "replace"} else {True}
+        if (answer := answers[action]) not in allowed:
+            wrong[action] = answer
+    assert wrong == {}
+
+
+def retried(tool, plan, **options):
+    call = ToolCall(tool.__name__, {}, "c1")
+    script = Script(
+        "task", (call._replace(if_failed=(call._replace(call_id="c2", if_failed=IfFailed.GIVE_UP),)),)
+    )
+
+    @explore(agent=server_of(tool), systems=[rest(URL)], scripts=[script], **options)
+    def test():
+        pass
+
+    return explored(test, plan)
+
+
+@pytest.mark.parametrize("choice", ["by_id", "first_active"])
+@pytest.mark.parametrize("action", [action for action in ACTIONS if action != "replace"])
+def test_a_retry_after_a_lost_response_is_a_problem_if_the_simulation_differs(choice, action):
+    verb = {"delete": "delete", "copy": "create"}.get(action, "update")
+    campaign = retried(tool_for(choice, action), f"shop.{verb}_{action.replace('_', '')}item.1=lost")
+    expected = set() if is_safe(choice, action, [NAME, "Ada", "Bo"]) else {"repeated-tool-call"}
+    assert problems(campaign) == expected
+
+
+def test_the_problem_names_the_change_and_a_fix_that_needs_no_key():
+    campaign = retried(tool_for("first_active", "delete"), "shop.delete_deleteitem.1=lost")
+    assert "also removed shop.objects[deleteitem/102]" in " ".join(text_of(campaign).split())
+    assert "take the id of its object" in fixes_of(campaign)[0]
+
+
+def test_a_tool_that_starts_again_by_itself_writes_twice():
+    def book_hours() -> str:
+        try:
+            work(Remote("sheets"), "by_id", "append")
+        except httpx.TransportError:
+            work(Remote("sheets"), "by_id", "append")
+        return "done"
+
+    scenario = result_of(server_of(book_hours))
+    assert scenario.tools[0].writes_twice
+    assert "duplicate-write" in {problem.id for problem in scenario.problems}
+
+
+def test_a_note_about_the_failed_attempt_is_no_second_write():
+    def upgrade() -> str:
+        accounts = Remote("accounts")
+        accounts.get("101")
+        try:
+            accounts.update("101", plan="gold")
+        except httpx.HTTPError:
+            accounts.update("101", last_error="not upgraded")
+            raise
+        return "done"
+
+    (tool,) = result_of(server_of(upgrade)).tools
+    assert (tool.writes_twice, tool.is_safe_to_repeat) == (False, True)
+
+
+def test_a_retry_that_skips_the_rest_of_the_work_is_not_called_safe():
+    def invite() -> str:
+        if not Remote("members").find(name="Kim"):
+            Remote("members").create(name="Kim")
+            Remote("teams").update("101", lead="Kim")
+        return "done"
+
+    assert result_of(server_of(invite)).tools[0].is_safe_to_repeat is None
+
+
+def test_an_optional_argument_can_make_a_tool_unsafe():
+    def update_ticket(note: str = "") -> str:
+        work(Remote("tickets"), "by_id", "extend_text" if note else "set")
+        return "done"
+
+    scenario = result_of(server_of(update_ticket))
+    assert scenario.tools[0].is_safe_to_repeat is False
+    assert [problem.id for problem in scenario.problems] == ["repeated-tool-call"]
+
+
+def test_an_action_of_unknown_meaning_is_left_open():
+    def finalize() -> str:
+        return send("POST", "/invoices/101/finalize")["id"]
+
+    assert result_of(server_of(finalize)).tools[0].is_safe_to_repeat is None
+
+
+@pytest.mark.parametrize(
+    ("action", "keeps_state", "expected"),
+    [("append", True, False), ("append", False, None)],
+)
+def test_a_mock_may_not_show_the_first_call_to_the_second(action, keeps_state, expected):
+    def build():
+        row = {"id": "101", "hours": [], "plan": "free"}
+
+        def respond(request):
+            if request.method == "PATCH" and keeps_state:
+                row.update(httpx.Response(200, content=request.content).json())
+            return httpx.Response(200, json=row)
+
+        client = httpx.Client(base_url="https://sheets.test", transport=httpx.MockTransport(respond))
+
+        class Mocked:
+            def update(self, id_, **fields):
+                client.patch(f"/sheets/{id_}", json=fields).raise_for_status()
+
+        def change() -> str:
+            ACTIONS[action](Mocked(), client.get("/sheets/101").raise_for_status().json())
+            return "done"
+
+        return server([change])
+
+    service = observed("https://sheets.test", writes=[write("PATCH /sheets/{id}", undo="PATCH /sheets/{id}")])
+    assert result_of(agents.mcp(build), systems=[service]).tools[0].is_safe_to_repeat is expected
+
+
+def test_an_accepted_unknown_outcome_still_covers_the_retry_that_hits_another_object():
+    tool = tool_for("first_active", "close")
+    campaign = retried(tool, "shop.update_closeitem.1=lost", accept={"unknown-outcome": "known"})
+    assert [problem.known for problem in build_scenario(Outcome(campaign)).problems] == ["known"]
