@@ -24,11 +24,11 @@ REPORTS = {
     "like its data": lambda sent: {"payments": OLD["payments"] * (1 if sent else 2)},
 }
 SILENT = {
-    "nothing": lambda sent: {"ticket": 7},
-    "old payment": lambda sent: OLD,
-    "old object": lambda sent: {"last_payment": OLD["payments"][0]},
-    "list": lambda sent: OLD["payments"],
-    "text": lambda sent: "Notified. The payment p1 had failed.",
+    "nothing": lambda _sent: {"ticket": 7},
+    "old payment": lambda _sent: OLD,
+    "old object": lambda _sent: {"last_payment": OLD["payments"][0]},
+    "list": lambda _sent: OLD["payments"],
+    "text": lambda _sent: "Notified. The payment p1 had failed.",
 }
 
 

@@ -1,6 +1,6 @@
 """The column "safe to repeat" agrees with a simulation that calls each tool once and twice on a dict.
 
-A tool is a way to choose an object and something to do to it. It runs unchanged on the dict and on a REST fake.
+A tool is a way to choose an object and something to do to it. It runs on the dict and on a REST fake.
 """
 
 import datetime as dt
@@ -241,6 +241,33 @@ def test_an_optional_argument_can_make_a_tool_unsafe():
     scenario = result_of(server_of(update_ticket))
     assert scenario.tools[0].is_safe_to_repeat is False
     assert [problem.id for problem in scenario.problems] == ["repeated-tool-call"]
+
+
+def in_an_envelope() -> str:
+    hours = send("GET", "/sheets/101").get("hours", [])
+    return send("PATCH", "/sheets/101", sheet={"hours": [*hours, 2]})["id"]
+
+
+def from_another_address() -> str:
+    stock = send("GET", "/levels/101").get("stock", 10)
+    return send("PATCH", "/products/101", stock=stock - 1)["id"]
+
+
+def with_a_comment() -> str:
+    return send("PUT", "/tickets/101", comment={"body": "Done"})["id"]
+
+
+def after_a_look_up() -> str:
+    return send("PATCH", "/tickets/101", owner=send("GET", "/users/101")["email"])["id"]
+
+
+@pytest.mark.parametrize(
+    ("tool", "expected"),
+    [(in_an_envelope, None), (from_another_address, None), (with_a_comment, None), (after_a_look_up, True)],
+)
+def test_an_update_that_the_fake_may_misread_is_left_open(tool, expected):
+    (scenario,) = report_of(server_of(tool), options={"level": "basic", "runs": 1}).scenarios
+    assert scenario.tools[0].is_safe_to_repeat is expected
 
 
 def test_an_action_of_unknown_meaning_is_left_open():

@@ -12,6 +12,8 @@ from sagaproof._model.event import Called, Responded, StateChanged, ToolRequeste
 from sagaproof._model.history_index import Arrival, Call
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.shown_state import is_guessed
+from sagaproof._wire.normalize import leaves
+from sagaproof._words import is_free_text
 
 
 def repeats_guess(repeated: Span, single: Span) -> bool:
@@ -25,7 +27,8 @@ def repeats_guess(repeated: Span, single: Span) -> bool:
 def is_inconclusive(first: Span, again: Span) -> bool:
     """Return whether a second call after a complete one proves nothing, although it leaves the same rows."""
     has_other_state = any(isinstance(event, StateChanged) and event.shifts for event in _events(again))
-    return has_other_state or _mock_hides_change(first, again) or _ran_out_of_matches(first, again)
+    doubts = (_mock_hides_change, _fake_hides_change, _ran_out_of_matches)
+    return has_other_state or any(doubt(first, again) for doubt in doubts)
 
 
 def _guessed_settings(span: Span) -> Counter[str]:
@@ -56,6 +59,44 @@ def _mock_hides_change(first: Span, again: Span) -> bool:
                 return True
             has_read |= not call.operation.writes
     return False
+
+
+def _fake_hides_change(first: Span, again: Span) -> bool:
+    """Return whether a REST fake may have stored a repeated update otherwise than its vendor does."""
+    history, reads = first.history, _read_bodies(again)
+    repeated = {attempt.point.operation for attempt in again.attempts}
+    request = history.events[first.since]
+    assert isinstance(request, ToolRequested)
+    for row in net_changes(history, first.effects):
+        operation = history.operations[row.author.full]
+        if row.kind != "updated" or not operation.is_assumed or operation.full not in repeated:
+            continue
+        written = {field: row.after.get(field) for field in row.changed}
+        # Vendors take `{"comment": {"body": "..."}}` for a new entry, and not for the value of a field.
+        if any("." in path and is_free_text(path.rpartition(".")[2]) for path, _ in leaves(written)):
+            return True
+        # The tool reads `hours`, but the fake has stored `sheet.hours`, or keeps it at another address.
+        has_envelope = all(isinstance(written[field], dict) and field not in row.before for field in written)
+        is_unseen = bool(reads) and (has_envelope or reads == _read_bodies(first))
+        if is_unseen and _may_be_computed(written, list(request.args.values())):
+            return True
+    return False
+
+
+def _read_bodies(span: Span) -> list[object]:
+    reads = (attempt for call, attempt in _attempts(span) if not call.operation.writes)
+    return [attempt.told.body for attempt in reads if attempt.told is not None]
+
+
+def _may_be_computed(value: object, arguments: list[object]) -> bool:
+    """Return whether a value has a part that could grow: a list, a number, or a text around an argument."""
+    if isinstance(value, dict):
+        return any(_may_be_computed(inner, arguments) for inner in value.values())
+    if value in arguments or isinstance(value, bool):
+        return False
+    if isinstance(value, str):
+        return any(str(argument) in value for argument in arguments if argument)
+    return isinstance(value, list | int | float)
 
 
 def _ran_out_of_matches(first: Span, again: Span) -> bool:
