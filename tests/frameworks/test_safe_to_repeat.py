@@ -245,7 +245,7 @@ def test_an_optional_argument_can_make_a_tool_unsafe():
 
 def in_an_envelope() -> str:
     hours = send("GET", "/sheets/101").get("hours", [])
-    return send("PATCH", "/sheets/101", sheet={"hours": [*hours, 2]})["id"]
+    return send("PATCH", "/sheets/101", changes={"hours": [*hours, 2]})["id"]
 
 
 def from_another_address() -> str:

@@ -75,7 +75,7 @@ def _fake_hides_change(first: Span, again: Span) -> bool:
         # Vendors take `{"comment": {"body": "..."}}` for a new entry, and not for the value of a field.
         if any("." in path and is_free_text(path.rpartition(".")[2]) for path, _ in leaves(written)):
             return True
-        # The tool reads `hours`, but the fake has stored `sheet.hours`, or keeps it at another address.
+        # The tool reads `hours`, but the fake has stored `changes.hours`, or keeps it at another address.
         has_envelope = all(isinstance(written[field], dict) and field not in row.before for field in written)
         is_unseen = bool(reads) and (has_envelope or reads == _read_bodies(first))
         if is_unseen and _may_be_computed(written, list(request.args.values())):
