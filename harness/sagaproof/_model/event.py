@@ -13,7 +13,8 @@ from sagaproof._model.claim import Claim, Ending, ErrorLink
 from sagaproof._model.effect import Binding, Change, Effect, Record
 from sagaproof._model.point import Phase, Point
 
-Hint: TypeAlias = Literal["", "readOnlyHint", "idempotentHint"]
+Hint: TypeAlias = Literal["readOnlyHint", "idempotentHint", "destructiveHint"]
+"""An annotation that makes a promise. The last one does so by being false."""
 RetriedBy: TypeAlias = Literal["", "sdk", "transport", "framework"]
 Shown: TypeAlias = int | float | Decimal | str | None
 """A value in the state of `state=`: a number, the text of anything else, or None if it is missing."""
@@ -290,7 +291,7 @@ class ToolRequested(NamedTuple):
 
     It `can_roll_back` if it has a `give_up`: the method of a dispatcher, or a tool that the model is offered.
     `rerun` is above 0 if the model repeats the step under a new id, because the application has started its
-    conversation again that many times. `hint` is what the annotations of an MCP tool promise.
+    conversation again that many times. `hints` are what the annotations of an MCP tool promise.
     """
 
     at: float
@@ -301,7 +302,7 @@ class ToolRequested(NamedTuple):
     after_end: bool = False
     can_roll_back: bool = True
     rerun: int = 0
-    hint: Hint = ""
+    hints: tuple[Hint, ...] = ()
 
 
 class ToolReturned(NamedTuple):
@@ -309,7 +310,8 @@ class ToolReturned(NamedTuple):
 
     An exception counts as unknown, unless it has an `outcome` attribute. An outcome `is_inferred` if it is a
     model's reading of a free-form message. Then ok only means that it does not look like an error. A failure
-    `is_unmarked` if an MCP server returns it without `isError`.
+    `is_unmarked` if an MCP server returns it without `isError`. `troubles` identifies the parts of a success
+    that read like a failure. Without a fault they are data, such as an old payment that has failed.
     """
 
     at: float
@@ -318,6 +320,7 @@ class ToolReturned(NamedTuple):
     text: str
     is_inferred: bool = False
     is_unmarked: bool = False
+    troubles: tuple[int, ...] = ()
 
 
 class Relayed(NamedTuple):

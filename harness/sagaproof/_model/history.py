@@ -464,6 +464,8 @@ class History:
             return True
         if effect.id in self._batches and self._batches[effect.id] is None:
             return True
+        if self._only_renews_time(effect):
+            return True
         settled = self._reversals.settled_rows
         for change in effect.changes:
             if change.after is None:
@@ -473,6 +475,16 @@ class History:
             if changed_fields(self.tables[effect.system, change.table], change):
                 return False
         return True
+
+    def _only_renews_time(self, effect: Effect) -> bool:
+        """Return whether the retry of an update has set the same values, apart from a later `seen_at`."""
+        call = self.calls[effect.call]
+        if len(call.effects) < 2 or call.effects[0].id == effect.id or not call.operation.is_update:
+            return False
+        drift = self.drift(self.events[self.applied_at[effect.id]].at)
+        volatile = self._volatile(effect.system)
+        rows = ((dict(change.before or {}), dict(change.after or {})) for change in effect.changes)
+        return all(same_request(before, after, drift, volatile) for before, after in rows)
 
     def _repeats_update(self, effect: Effect) -> bool:
         """Return whether a model that started again set a value that it had set before.
@@ -753,7 +765,7 @@ class History:
         usual: list[Request] = []
         if self.twin is not None and self.twin is not self:
             usual = list(self.twin._requests.values())  # noqa: SLF001
-        matched = match_requests(requests, usual, self._drift)
+        matched = match_requests(requests, usual, self.drift)
         # Repeated work, or a saga that has another one beside it, draws other ids from the database.
         if self.is_part or self.repeated_since is not None:
             since = self.repeated_since or 0
@@ -795,7 +807,7 @@ class History:
     def _volatile(self, system: str) -> frozenset[str]:
         return volatile_fields(self.tables.values(), system)
 
-    def _drift(self, at: float) -> Drift:
+    def drift(self, at: float) -> Drift:
         """Return how far apart clock readings up to this time can be."""
         jumps = sum(abs(FAULTS[injection.fault].jump_s or 0.0) for injection in self.plan)
         return Drift(at + jumps, self.dated)
@@ -804,7 +816,7 @@ class History:
         """Return whether two calls are equal apart from timestamps and volatile fields."""
         if one.operation.full != other.operation.full:
             return False
-        drift = self._drift(max(one.first.at, other.first.at))
+        drift = self.drift(max(one.first.at, other.first.at))
         return same_request(one.first.args, other.first.args, drift, self._volatile(one.operation.system))
 
     @cached

@@ -13,11 +13,12 @@ from sagaproof._checks.analysis.crash import death_after, is_adopted
 from sagaproof._checks.analysis.fallbacks import fallbacks_of
 from sagaproof._checks.analysis.human_decisions import is_known
 from sagaproof._checks.fate.abandonment import Abandonment
+from sagaproof._checks.fate.compounded import compounded_writes
 from sagaproof._checks.fate.duplicates import applied_again, copies_of_requests, is_forced, who_repeated
 from sagaproof._checks.fate.markers import marker_of
 from sagaproof._checks.fate.missing import missing_effects
 from sagaproof._checks.fate.reasons import Why, why_abandoned_step_remains, why_rows_remain, why_step_remains
-from sagaproof._checks.fate.record import Fate, Fates, Reason, State, Visibility
+from sagaproof._checks.fate.record import Fate, Fates, Reason, Repeat, State, Visibility
 from sagaproof._checks.fate.shown_state import stray_changes, with_shown_paths
 from sagaproof._checks.fate.visibility import Evidence
 from sagaproof._checks.fate.window import takes_key
@@ -228,12 +229,19 @@ class _Derivation:
         history = self._history
         # If the saga compensated the effect whose response it saw, only the other one is left.
         groups = [[fate.effect] for fate in left if applied_again(history, history.calls[fate.effect.call])]
+        for copies, surplus in compounded_writes(history):
+            groups.append(copies)
+            for effect in copies:
+                applied[effect.id] = applied[effect.id]._replace(compounds=surplus.text)
         # An effect may be in several groups. The last one counts, since it may extend the earlier ones.
         for copies in (*groups, *copies_of_requests(history), *self._done_both_ways()):
             calls = {history.calls[effect.call] for effect in copies}
-            if len(calls) > 1 and any(map(self._is_given_up, copies)):
+            repeat = who_repeated(history, calls)
+            # A model that asks for the same again has chosen no other way, whatever its tool makes of that.
+            is_asked_again = bool(applied[copies[0].id].compounds) and repeat is not Repeat.OWN_CODE
+            if len(calls) > 1 and any(map(self._is_given_up, copies)) and not is_asked_again:
                 continue  # only their masked ids make an abandoned step and its alternative look equal
-            repeat, forced = who_repeated(history, calls), is_forced(history, copies[0], calls)
+            forced = is_forced(history, copies[0], calls)
             for effect in copies:
                 applied[effect.id] = applied[effect.id]._replace(
                     state=State.DUPLICATE, copies=tuple(copies), repeat=repeat, is_forced=forced
