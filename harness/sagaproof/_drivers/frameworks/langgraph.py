@@ -81,8 +81,10 @@ def _response_format(kwargs: Mapping[str, Any]) -> OfferedTool | None:
 
 
 def _offered(tool: Any) -> OfferedTool:
-    name = tool.name if isinstance(tool, BaseTool) else convert_to_openai_tool(tool)["function"]["name"]
-    return OfferedTool(name, partial(_schema, tool))
+    if isinstance(tool, BaseTool):
+        return OfferedTool(tool.name, partial(_schema, tool), description=tool.description)
+    function = convert_to_openai_tool(tool)["function"]
+    return OfferedTool(function["name"], partial(_schema, tool), description=function.get("description"))
 
 
 def _schema(tool: Any) -> dict[str, Any]:

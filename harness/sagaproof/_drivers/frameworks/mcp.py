@@ -150,4 +150,4 @@ def _offered(listed: Mapping[str, Any]) -> OfferedTool:
     hint: Hint = "idempotentHint" if annotations.get("idempotentHint") else ""
     return OfferedTool(
         listed["name"], listed["inputSchema"].copy, writes, "readOnlyHint" if is_read_only else hint
-    )
+    )._replace(description=listed.get("description"))

@@ -59,6 +59,7 @@ class OfferedTool(NamedTuple):
     json_schema: Callable[[], dict[str, Any]]
     writes: bool | None = None
     hint: Hint = ""
+    description: str | None = None
 
 
 class ToolOutput(NamedTuple):

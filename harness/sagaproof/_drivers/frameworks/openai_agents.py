@@ -74,7 +74,10 @@ class ScriptedModel(Model):
 
     def _items(self, given: Mapping[str, Any]) -> list[Any]:
         functions = [tool for tool in given["tools"] if isinstance(tool, FunctionTool)]
-        tools = [OfferedTool(tool.name, tool.params_json_schema.copy) for tool in functions]
+        tools = [
+            OfferedTool(tool.name, tool.params_json_schema.copy, description=tool.description)
+            for tool in functions
+        ]
         tools += [OfferedTool(one.tool_name, one.input_json_schema.copy) for one in given["handoffs"]]
         schema = given["output_schema"]
         output = None if schema is None or schema.is_plain_text() else OfferedTool("", schema.json_schema)

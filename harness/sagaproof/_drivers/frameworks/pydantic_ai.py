@@ -61,7 +61,10 @@ def model(respond: Respond) -> FunctionModel:
 def _request(
     messages: Sequence[ModelMessage], info: AgentInfo, parameters: ModelRequestParameters | None
 ) -> Request:
-    tools = [OfferedTool(tool.name, tool.parameters_json_schema.copy) for tool in info.function_tools]
+    tools = [
+        OfferedTool(tool.name, tool.parameters_json_schema.copy, description=tool.description)
+        for tool in info.function_tools
+    ]
     output = None
     if parameters is not None and (structured := parameters.output_object) is not None:
         output = OfferedTool("", structured.json_schema.copy)

@@ -38,6 +38,7 @@ def _read(body: Json) -> Prompt:
         schema=output["schema"] if output else None,
         is_parallel=not choice.get("disable_parallel_tool_use"),
         other_tools=[tool["type"] for tool in declared if "input_schema" not in tool],
+        declarations=declared,
     )
 
 

@@ -47,6 +47,7 @@ class Prompt(NamedTuple):
         schema: The JSON Schema of a structured response. It is empty if any JSON object will do.
         is_parallel: A response may have several calls.
         other_tools: The types of the tools that are no functions.
+        declarations: The declaration of each function, in the form of the vendor.
     """
 
     messages: Sequence[Message]
@@ -55,6 +56,11 @@ class Prompt(NamedTuple):
     schema: Json | None = None
     is_parallel: bool = True
     other_tools: Sequence[str] = ()
+    declarations: Sequence[Json] = ()
+
+    def description_of(self, tool: str) -> str | None:
+        """Return what the model is told about a function."""
+        return next((one.get("description") for one in self.declarations if one.get("name") == tool), None)
 
 
 class Reply(NamedTuple):

@@ -59,6 +59,7 @@ def _read(request: Json) -> Prompt:
         must_call=mode == "ANY",
         schema=schema,
         other_tools=[kind for tool in declared for kind in tool if kind != "functionDeclarations"],
+        declarations=functions,
     )
 
 

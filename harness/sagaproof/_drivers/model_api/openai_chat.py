@@ -50,6 +50,7 @@ def _read(body: Json) -> Prompt:
         schema=_schema(body.get("response_format") or {}),
         is_parallel=body.get("parallel_tool_calls") is not False and not body.get("functions"),
         other_tools=[tool["type"] for tool in declared if tool.get("type", "function") != "function"],
+        declarations=functions,
     )
 
 

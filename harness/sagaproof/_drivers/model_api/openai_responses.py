@@ -52,6 +52,7 @@ def _read(body: Json) -> Prompt:
         schema=_schema((body.get("text") or {}).get("format") or {}),
         is_parallel=body.get("parallel_tool_calls") is not False,
         other_tools=[tool["type"] for tool in declared if tool["type"] != "function"],
+        declarations=functions,
     )
 
 

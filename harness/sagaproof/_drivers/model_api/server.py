@@ -170,7 +170,10 @@ class ModelServer:
         elif prompt.schema is not None:
             output = OfferedTool("", dict(prompt.schema).copy)
         return Request(
-            [OfferedTool(name, dict(prompt.tools[name]).copy) for name in _functions(prompt)],
+            [
+                OfferedTool(name, dict(prompt.tools[name]).copy, description=prompt.description_of(name))
+                for name in _functions(prompt)
+            ],
             results_in(prompt, self._previous, self._calls),
             output,
             is_parallel=prompt.is_parallel,
