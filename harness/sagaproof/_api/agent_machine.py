@@ -6,7 +6,7 @@ import sys
 import unittest
 import warnings
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import replace
 from functools import partial
@@ -29,16 +29,20 @@ from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._machine.discovery import discover
 from sagaproof._machine.drawing import hidden_rules
+from sagaproof._machine.learning.rest_fakes import RestFakes, note_about, parse_lessons
 from sagaproof._machine.profiles import PROFILES, at_leisure, promoted_at_most, register, usual
 from sagaproof._machine.rules import AgentRules
 from sagaproof._machine.run_script import ScriptRun, ScriptRuns, kind_of
 from sagaproof._machine.runner import failures_of
 from sagaproof._machine.session import SearchEnded, Session, Violation
-from sagaproof._model.event import Called
+from sagaproof._machine.vocabulary import Vocabulary
+from sagaproof._model.event import Called, ToolReturned
 from sagaproof._model.notice import note
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
+from sagaproof._run.agent import MissingField
 from sagaproof._run.former_plans import explaining, former_meaning
+from sagaproof._run.unmodelled import UnusableResponse
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._search.stages import stages_of
@@ -197,13 +201,22 @@ class AgentMachine(AgentRules):
         return type(name, (cls,), {"scenario": scenario, "__module__": module})
 
     @classmethod
-    def replay(cls, script: Script, plan: str = "", *, level: str | None = None) -> None:
+    def replay(
+        cls,
+        script: Script,
+        plan: str = "",
+        *,
+        level: str | None = None,
+        learned: Mapping[str, Sequence[Sequence[Any]]] | None = None,
+    ) -> None:
         """Run one script under one plan.
 
         Args:
             script: The tool calls of the agent.
             plan: The faults, as printed with a finding. Empty means no fault.
             level: The level at which to judge the run. By default that of the machine.
+            learned: The changes to the responses of `rest` fakes, as a generated test has them. If the
+                tools need others, the machine learns those first.
 
         Raises:
             AssertionError: If a check is violated. The message is the report.
@@ -211,6 +224,11 @@ class AgentMachine(AgentRules):
         """
         __tracebackhide__ = True
         with cls._trials(lambda how: replay_settings(how, level)) as trials:
+            fakes = RestFakes(trials.runner.world.state)
+            fakes.lessons = parse_lessons(learned or {})
+            if fakes and _needs_lessons(trials, script, Plan.parse(plan)):
+                with suppress(UsageError):  # the replay says best what is wrong
+                    cls._discover(trials)
             faults, outdated = Plan.parse(plan), None
             try:
                 trial = trials.of(script, faults)
@@ -226,6 +244,14 @@ class AgentMachine(AgentRules):
                     _require_clean(cls, trials, trials.of(script, former))
             elif outdated is not None:
                 raise SkipTest(f"the plan no longer applies: {outdated}") from outdated
+
+    @classmethod
+    def _discover(cls, trials: ScriptRuns) -> Vocabulary:
+        scripts = [script for script in trials.subject.scripts if script.calls]
+        vocabulary = discover(trials, cls.tools, cls.irreversible, scripts)
+        if lessons := RestFakes(trials.runner.world.state).lessons:
+            trials.runner.note(note_about(lessons))
+        return vocabulary
 
     @classmethod
     def run(cls, how: settings | None = None) -> MachineResult:
@@ -293,8 +319,7 @@ class AgentMachine(AgentRules):
                     f"runs. Rename it, or write {name} = None to disable the rule",
                     f"the rule {name}",
                 )
-            scripts = [script for script in trials.subject.scripts if script.calls]
-            session = Session(levels, discover(trials, cls.tools, cls.irreversible, scripts))
+            session = Session(levels, cls._discover(trials))
             try:
                 yield session
             finally:
@@ -364,6 +389,16 @@ def _require_clean(machine: type, trials: ScriptRuns, trial: ScriptRun) -> None:
     kind = kind_of(trial)
     if kind is not None:
         raise kind.error(failure_report(trials, trial, kind, regression_test(machine, trials, trial, kind)))
+
+
+def _needs_lessons(trials: ScriptRuns, script: Script, plan: Plan) -> bool:
+    """Return whether a tool may fail on a response: the test has no lessons, or the code has changed."""
+    try:
+        fault_free = trials.of(script, plan).history.twin
+    except (UnusableResponse, NotInjected, MissingField):
+        return True
+    # A tool that fails on a read never gets to its write, and the replay would pass for that reason.
+    return fault_free is not None and any(one.outcome != "ok" for one in fault_free.of(ToolReturned))
 
 
 def _has_operations(plan: Plan, trial: ScriptRun) -> bool:

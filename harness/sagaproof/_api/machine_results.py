@@ -5,11 +5,13 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any, Final
 
 from sagaproof._machine.codegen import as_test, test_name
 from sagaproof._machine.hidden_arguments import Variables, with_arguments
+from sagaproof._machine.learning.rest_fakes import Lessons, RestFakes, lessons_about
 from sagaproof._machine.run_script import Kind, ScriptRun, ScriptRuns
 from sagaproof._machine.session import Session, Violation
 from sagaproof._machine.untested_tools import why_no_effect
@@ -112,7 +114,8 @@ class MachineResult:
         """Return the test for an example that was not shrunk. Its credentials are always redacted."""
         settings = self.session.trials.settings
         script = _redact_script(history.script, Redactor(settings.redact, [history]))
-        return as_test(self.machine, script, history.plan, test_name(name), settings.level)
+        lessons = RestFakes(self.session.trials.runner.world.state).lessons
+        return as_test(self.machine, script, history.plan, test_name(name), settings.level, lessons=lessons)
 
     def _blocked_rules(self) -> dict[str, str]:
         return {rule: self._redacted(why) for rule, why in self.session.tables.never().items()}
@@ -200,8 +203,21 @@ def regression_test(
     if script != trial.script and not _reproduces(trials, script, trial, kind):
         variables = Variables(keeps_literals=is_kept)
         script = with_arguments(trial.script, lambda args: variables.replaced(args, redactor.data(args)))
-    source = as_test(machine, script, trial.plan, test_name(kind.problem), trials.settings.level)
-    return _renamed(source, trials)
+    name, lessons = test_name(kind.problem), _lessons_of(trials, trial)
+    return _renamed(
+        as_test(machine, script, trial.plan, name, trials.settings.level, lessons=lessons), trials
+    )
+
+
+def _lessons_of(trials: ScriptRuns, trial: ScriptRun) -> Lessons:
+    """Return the lessons about the responses that a trial gets. A large agent has hundreds of others."""
+    fakes = RestFakes(trials.runner.world.state)
+    if not fakes.lessons:
+        return {}
+    with fakes.recording() as served, suppress(SagaproofError):
+        trials.of(trial.script, trial.plan)
+        return lessons_about(fakes.lessons, served)
+    return fakes.lessons
 
 
 def _renamed(text: str, trials: ScriptRuns) -> str:

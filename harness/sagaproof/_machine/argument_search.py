@@ -71,6 +71,10 @@ class ArgumentSearch:
                         candidates = _combinations(signature, _carried(tool, signature, earlier))
                         self._try(tool, signature, earlier.tool, islice(candidates, _TRIES_AFTER))
 
+    def forget(self, tool: str) -> None:
+        """Search again for a tool, since its arguments or its responses have changed."""
+        self._tried = {pair for pair in self._tried if pair[0] != tool}
+
     def _is_settled(self, tool: str) -> bool:
         if tool in self.working:
             return True
@@ -130,7 +134,8 @@ class ArgumentSearch:
 
     def _try(self, tool: str, signature: Signature, after: str, candidates: Iterable[Arguments]) -> None:
         """Try candidates until one works. The others leave the world as it was, so they share runs."""
-        prober, waiting = self._prober, list(candidates)
+        prober, candidates = self._prober, list(candidates)
+        waiting = list(candidates)
         while waiting and tool not in self.working and tool not in prober.errors and not prober.is_exhausted:
             left = len(waiting)
             with prober.run() as run:
@@ -150,7 +155,9 @@ class ArgumentSearch:
                         self._learn(run, tool, signature, arguments, after, earlier, probed)
                     elif probed.made is not None and self._is_write(tool) is False:
                         self.working[tool] = WorkingCalls((arguments,), after, writes=False)
-            if len(waiting) == left:  # the tool cannot be reached
+            if tool in prober.repair_responses():
+                waiting = list(candidates)
+            elif len(waiting) == left:  # the tool cannot be reached
                 return
 
     def _prepare(self, run: LiveRun, tool: str) -> MadeCall | None:

@@ -83,6 +83,7 @@ class Arguments:
         self._listed = listed
         self._known = known
         self._choices: dict[Label, tuple[str, ...]] = {}
+        self._learned: dict[Label, Any] = {}
         self._generators: dict[Label, tuple[SearchStrategy[Any], Any]] = {}
 
     def are_given(self, tool: str, declared: Any) -> bool:
@@ -105,6 +106,14 @@ class Arguments:
                 return True
         return False
 
+    def learn_values(self, tool: str, args: Mapping[str, Any]) -> None:
+        """Make these the most plausible values, because a call got further with them."""
+        self._learned.update({Label(name, tool): value for name, value in args.items()})
+
+    def plausible(self, label: Label, schema: ArgumentSchema) -> list[Any]:
+        """Return valid values for an argument, or for a field within one."""
+        return self._valid(label, schema, 0)
+
     def signature(self, tool: str, declared: Any) -> Signature:
         """Return the arguments of a tool. Raises `CannotGenerate` if one has no values."""
         schema = schema_of(declared)
@@ -124,8 +133,18 @@ class Arguments:
                     raise
                 arguments[name] = Argument(tuple(seen[name]), is_listed=True)
             else:
-                arguments[name] = argument._replace(is_optional=is_optional)
+                arguments[name] = self._with_learned(
+                    Label(name, tool), argument._replace(is_optional=is_optional)
+                )
         return arguments
+
+    def _with_learned(self, label: Label, argument: Argument) -> Argument:
+        if label not in self._learned:
+            return argument
+        values = unique([self._learned[label], *argument.values])
+        return argument._replace(
+            values=values, is_optional=False, is_guess=is_id(label.name) and argument.is_guess
+        )
 
     def argument(self, label: Label, schema: ArgumentSchema, seen: Sequence[Any] = ()) -> Argument:
         """Return the values of one argument. `seen` are those in scripts."""

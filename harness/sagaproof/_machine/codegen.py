@@ -22,6 +22,7 @@ from sagaproof._model.script import (
     Wait,
     calls_of,
 )
+from sagaproof._rest.lessons import Lesson
 
 _INDENT = "    "
 
@@ -67,7 +68,13 @@ def _inner(value: Any) -> Iterable[Any]:
 
 
 def as_test(
-    machine: type, script: Script, plan: Plan, name: str = "test_found", level: str | None = None
+    machine: type,
+    script: Script,
+    plan: Plan,
+    name: str = "test_found",
+    level: str | None = None,
+    *,
+    lessons: Mapping[str, Sequence[Lesson]] | None = None,
 ) -> str:
     """A whole module of pytest with one test, that replays a script under a plan.
 
@@ -84,7 +91,19 @@ def as_test(
         made = f"AgentMachine.of({names[id(scenario)]})"
         imports[-1:] = ["from sagaproof import AgentMachine", f"from {module} import {names[id(scenario)]}"]
     at_level = "" if level is None else f", level={level!r}"
-    return _test(imports, f"def {name}() -> None:", script, f"{made}.replay(script, {str(plan)!r}{at_level})")
+    call = f"{made}.replay(script, {str(plan)!r}{at_level}{', learned=learned' if lessons else ''})"
+    if lessons:
+        call = f"{indent(_source_of_lessons(lessons), _INDENT).lstrip()}\n{_INDENT}{call}"
+    return _test(imports, f"def {name}() -> None:", script, call)
+
+
+def _source_of_lessons(lessons: Mapping[str, Sequence[Lesson]]) -> str:
+    lines = ["learned = {  # changes to the responses of rest(), without which the tools fail"]
+    for service, own in lessons.items():
+        lines.append(f"{_INDENT}{service!r}: [")
+        lines += [f"{_INDENT * 2}{tuple(lesson)!r}," for lesson in own]
+        lines.append(f"{_INDENT}],")
+    return "\n".join([*lines, "}"])
 
 
 def as_replay(

@@ -14,10 +14,12 @@ from sagaproof._drivers.frameworks.messages import GIVE_UP
 from sagaproof._machine.argument_search import ArgumentSearch, first_arguments
 from sagaproof._machine.arguments import Arguments, Signature
 from sagaproof._machine.known_values import VALUES_MAX, KnownValues, Label
+from sagaproof._machine.learning.argument_repairs import ArgumentRepairs
+from sagaproof._machine.learning.learner import Learner
 from sagaproof._machine.live_run import LiveRun
 from sagaproof._machine.probes import Prober
 from sagaproof._machine.references import by_call_id
-from sagaproof._machine.routes import Offer
+from sagaproof._machine.routes import Offer, Routes
 from sagaproof._machine.run_script import ScriptRuns
 from sagaproof._machine.schemas import ArgumentSchema, CannotGenerate, schema_of
 from sagaproof._machine.tool_effects import count_calls, count_effects, is_declared_write
@@ -30,6 +32,7 @@ from sagaproof._model.script import Script
 from sagaproof._rest.fake import RestFake
 from sagaproof._rest.objects import example_rows
 from sagaproof._run.stale_conversation import StaleConversation
+from sagaproof._run.unmodelled import UnusableResponse
 from sagaproof._wire.vendor import NotModelled
 from sagaproof._words import is_named_write, may_be_handoff
 from sagaproof.errors import UsageError, suggest
@@ -68,8 +71,10 @@ class _Discovery:
         self._plays_model = bool(getattr(trials.subject.driver, "plays_model", False))
         self._known = KnownValues()
         self._arguments = Arguments(listed, scripts, self._known)
-        self._prober = Prober(trials)
-        self._routes = self._prober.routes
+        self._routes = Routes()
+        self._learner = Learner(trials, self._routes)
+        self._prober = Prober(trials, self._routes, self._learner, self._is_write)
+        self._tried_harder: set[str] = set()
         self._search = ArgumentSearch(self._prober, self._is_write)
         self._declared: dict[str, Any] = {}
         self._unsupported: dict[str, UsageError] = {}
@@ -126,6 +131,7 @@ class _Discovery:
             is_restricted=bool(self._listed),
             unmodelled=tuple(name for name in self._names() if isinstance(errors.get(name), NotModelled)),
             excluded_writes=tuple(name for name in self._names() if name in errors and self._why_write(name)),
+            exceptions={name: text for name in self._names() if (text := self._learner.exception_of(name))},
             has_effect=bool(self._deferred) or any(calls.writes for calls in self._search.working.values()),
         )
 
@@ -142,8 +148,31 @@ class _Discovery:
                 if (made := self._search.succeeded.get(tool)) and not self._is_write(tool):
                     self._known.add_result(tool, made.args, made.result)
             self._search.after_others(self._open_signatures())
-            if not self._survey():  # or else a call with the right arguments has unlocked more tools
+            # A call with the right arguments may have unlocked more tools.
+            if not self._survey() and not self._try_harder():
                 return
+
+    def _try_harder(self) -> bool:
+        """Follow the errors of each tool that has only failed. Return whether any now gets further."""
+        is_further = False
+        for tool in self._learner.failing_tools():
+            if tool in self._tried_harder or not self._may_improve(tool):
+                continue
+            self._tried_harder.add(tool)
+            fixed = {*self._listed.get(tool, ()), *self._arguments.seen.get(tool, ())}
+            repairs = ArgumentRepairs(tool, self._declared.get(tool), fixed, self._arguments.plausible)
+            args = self._learner.try_harder(tool, repairs)
+            if args is not None:
+                is_further = True
+                self._arguments.learn_values(tool, args)
+                self._prober.forget_unusable_response(tool)
+                self._search.forget(tool)
+        return is_further
+
+    def _may_improve(self, tool: str) -> bool:
+        is_explained = tool in self._routes.handoffs or tool in self._deferred
+        error = self._prober.errors.get(tool)
+        return tool in self._names() and not is_explained and isinstance(error, UnusableResponse | None)
 
     def _begin(self) -> None:
         """Find the first offer and the stages of a pipeline, and read the rows that the set-up leaves."""
@@ -201,18 +230,24 @@ class _Discovery:
                 self._search.succeeded.setdefault(tool, probed.made)
                 if not self._is_write(tool):
                     self._known.add_result(tool, probed.made.args, probed.made.result)
+        if tool in self._prober.repair_responses():
+            self._surveyed.discard((tool, offer))
+            self._search.succeeded.pop(tool, None)
 
     def _find_unmodelled(self) -> None:
         """Call the tools that needed no probe. One that a dialect cannot serve would abort most examples."""
-        prober = Prober(self._trials)
-        prober.routes = self._routes
+        prober = Prober(self._trials, self._routes, self._learner, self._is_write)
         for tool, signature in self._signatures(self._names()).items():
-            if not self._prober.has_called(tool):
+            while not self._prober.has_called(tool):
                 with prober.run() as run:
                     prober.call(run, tool, first_arguments(signature))
+                if tool not in prober.repair_responses():
+                    break
         for tool, error in prober.errors.items():
             if isinstance(error, NotModelled):
                 self._prober.errors[tool] = error
+        if self._learner.fakes:
+            self._try_harder()
 
     def _find_turn_limit(self) -> None:
         """Repeat a call until the agent stops asking the model, which most do after a number of turns."""

@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
 from sagaproof._intercept.databases.system import Database
 from sagaproof._intercept.dispatcher import UndeclaredWrites
+from sagaproof._machine.learning.attempts import Call
+from sagaproof._machine.learning.learner import Learner
 from sagaproof._machine.live_run import LiveRun, MadeCall
 from sagaproof._machine.routes import Handoff, Routes
 from sagaproof._machine.run_script import ScriptRuns
 from sagaproof._machine.tool_effects import Activity, count_effects
 from sagaproof._model.event import Applied, ToolReturned
+from sagaproof._rest.shaping import Served
+from sagaproof._run.unmodelled import UnusableResponse
 from sagaproof._wire.vendor import NotModelled
+from sagaproof._words import mentions_trouble
 from sagaproof.errors import LeakError, UsageError
 
 _CALLS_MAX: Final = 600
@@ -43,8 +48,13 @@ class Prober:
         errors: The tools that reach for a host or a route that the test lacks, with that error.
     """
 
-    def __init__(self, trials: ScriptRuns) -> None:
-        self.routes = Routes()
+    def __init__(
+        self, trials: ScriptRuns, routes: Routes, learner: Learner, is_write: Callable[[str], bool | None]
+    ) -> None:
+        self.routes = routes
+        self._learner = learner
+        self._is_write = is_write
+        self._served: list[Served] = []
         self.writers: set[str] = set()
         self.callers: set[str] = set()
         self.errors: dict[str, UsageError] = {}
@@ -73,7 +83,8 @@ class Prober:
         if run.offer is not None:
             self.routes.add_offer(run.offer)
         try:
-            yield run
+            with self._learner.fakes.recording() as self._served:
+                yield run
             self.finish(run)
         except (LeakError, NotModelled, UndeclaredWrites) as error:
             if not self._last_tool:
@@ -82,6 +93,18 @@ class Prober:
         finally:
             run.abandon()
             self._trials.runner.forget_leaks()
+
+    def repair_responses(self) -> list[str]:
+        """After a run, learn from the calls that failed on a response. Return the tools to call again."""
+        tools = self._learner.repair_responses()
+        for tool in tools:
+            self.forget_unusable_response(tool)
+        return tools
+
+    def forget_unusable_response(self, tool: str) -> None:
+        """Let a tool be called again, although it has failed on a response."""
+        if isinstance(self.errors.get(tool), UnusableResponse):
+            del self.errors[tool]
 
     def finish(self, run: LiveRun) -> int:
         """End a run, and note the later stages of a pipeline. Return the number of its effects."""
@@ -104,7 +127,13 @@ class Prober:
         call = run.draft.new_call(tool, args)
         runner = self._trials.runner
         before, logged = self._statements(), len(runner.world.state.log)
-        run.take_turn(call)
+        earlier, served = _earlier_calls(run, tool), len(self._served)
+        try:
+            run.take_turn(call)
+        finally:
+            if isinstance(error := runner.world.state.error, UnusableResponse):
+                failed = Call(tool, args, earlier, must_write=bool(self._is_write(tool)))
+                self._learner.note_failure(failed, self._served[served:], str(error))
         if runner.has_leaked or isinstance(runner.world.state.error, NotModelled):
             if Applied in map(type, runner.world.state.log[logged:]):
                 self.writers.add(tool)
@@ -123,10 +152,27 @@ class Prober:
         results = (
             event.text for event in reversed(runner.world.state.log) if isinstance(event, ToolReturned)
         )
-        return Probed(made, activity, "" if made is not None else next(results, ""))
+        probed = Probed(made, activity, "" if made is not None else next(results, ""))
+        must_write = bool(self._is_write(tool))
+        self._tell_learner(Call(tool, args, earlier, must_write), probed, self._served[served:])
+        return probed
+
+    def _tell_learner(self, call: Call, probed: Probed, served: Sequence[Served]) -> None:
+        said = probed.error if probed.made is None else str(probed.made.result)
+        works = probed.made is not None and (probed.activity.has_effect or not call.must_write)
+        if works:
+            self._learner.note_working(call, served)
+        # A tool may put its exception into words that do not begin like an error.
+        if not works or (served and mentions_trouble(said)):
+            self._learner.note_failure(call, served, said)
 
     def _statements(self) -> Counter[str]:
         return Counter(
             all=sum(database.statements for database in self.databases),
             writes=sum(database.write_statements for database in self.databases),
         )
+
+
+def _earlier_calls(run: LiveRun, tool: str) -> tuple[tuple[str, Mapping[str, Any]], ...]:
+    """Return the calls of a run on which the next one may depend. Other tries of the tool left nothing."""
+    return tuple((made.tool, made.args) for made in run.made() if made.tool != tool or made.has_effect)

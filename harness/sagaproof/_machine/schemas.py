@@ -83,6 +83,11 @@ class ArgumentSchema:
         required = self._inner.get("required", ())
         return {name: ArgumentSchema(properties.get(name), self._tool_schema) for name in required}
 
+    def properties(self) -> dict[str, ArgumentSchema]:
+        """Return the schemas of all fields of an object, also the optional ones."""
+        properties = self._inner.get("properties", {})
+        return {name: ArgumentSchema(schema, self._tool_schema) for name, schema in properties.items()}
+
     def accepts(self, value: Any) -> bool:
         """Return whether a value is valid. Remote references are never fetched."""
         from jsonschema import Draft202012Validator as Validator  # noqa: PLC0415  # slow to import

@@ -21,10 +21,18 @@ def untested_tools(vocabulary: Vocabulary, tables: Tables, declared: Iterable[An
     if not vocabulary.is_restricted:
         names += [tool.name for tool in declared if hasattr(tool, "name")]
     gaps = {name: text for name in dict.fromkeys(names) if (text := _gap(name, vocabulary, tables))}
+    for name in gaps:
+        gaps[name] += exception_of(name, vocabulary)
     for name in gaps.keys() & tables.assumed_routes.keys():
         route = tables.assumed_routes[name]
         gaps[name] += f". It stopped after {route}, whose response may need respond= or openapi= of rest()"
     return gaps
+
+
+def exception_of(tool: str, vocabulary: Vocabulary) -> str:
+    """Return a sentence to append to the gap of a tool, whose own words may hide what went wrong."""
+    exception = vocabulary.exceptions.get(tool)
+    return "" if exception is None else f". It raised {exception}"
 
 
 def why_no_effect(vocabulary: Vocabulary, tables: Tables) -> str:

@@ -6,7 +6,7 @@ They are discovered before anything is drawn and never change afterwards, so tha
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from sagaproof._machine.arguments import Signature
 from sagaproof._machine.routes import Routes
@@ -36,6 +36,7 @@ class Vocabulary:
         is_restricted: Whether the user has listed the tools to call.
         unmodelled: Those of the excluded tools that need a route or a parameter which a dialect lacks.
         excluded_writes: Those of the excluded tools that are expected to have an effect.
+        exceptions: The exception behind the failure of a tool in probe runs, with its place.
         has_effect: Whether any probe run had an effect.
     """
 
@@ -53,4 +54,5 @@ class Vocabulary:
     is_restricted: bool
     unmodelled: tuple[str, ...] = ()
     excluded_writes: tuple[str, ...] = ()
+    exceptions: Mapping[str, str] = field(default_factory=dict)
     has_effect: bool = False

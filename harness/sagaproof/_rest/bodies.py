@@ -31,6 +31,20 @@ def list_body(route: Route, found: Sequence[Record]) -> dict[str, Any]:
     }
 
 
+def content_of(body: Record) -> Record | list[Record]:
+    """Return the object or the list in one of these bodies, without what surrounds it."""
+    if "id" not in body and isinstance(body.get("items"), list):
+        return list(body["items"])
+    copies = (one for one in body.values() if isinstance(one, dict) and "id" in one)
+    return next((one for one in copies if one["id"] == body.get("id")), body)
+
+
+def with_content(page: Record, found: Sequence[Record]) -> dict[str, Any]:
+    """Return the page of a list with other objects."""
+    lists = {name: found for name, value in page.items() if isinstance(value, list)}
+    return {**page, **lists, "count": len(found), "total": len(found)}
+
+
 def token_body(origin: str) -> dict[str, Any]:
     """Return the response to a request for a token, as OAuth 2 has it."""
     tokens = dict.fromkeys(("access_token", "refresh_token", "token"), "made-up")

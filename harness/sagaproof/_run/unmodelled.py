@@ -20,6 +20,10 @@ from sagaproof._wire.vendor import NotModelled
 from sagaproof._world.world import World
 
 
+class UnusableResponse(NotModelled):
+    """The code fails on a response that a REST fake has made up."""
+
+
 class UnmodelledRequests:
     """Collects the errors of a machine's runs. `by_tool` has the first one of each tool.
 
@@ -97,7 +101,7 @@ def _set_error(world: World, events: Sequence[Event], error: str) -> None:
     route = assumed_route(events, world.operations)
     if route and world.error is None:
         site = next(event.site for event in reversed(events) if isinstance(event, Called))
-        world.error = NotModelled(
+        world.error = UnusableResponse(
             f"the code cannot use the REST fake's response to {route}: {' '.join(error.split()):.200}",
             where=site.partition(" < ")[0],
             advice="Give it the vendor's form with respond= or openapi= of rest().",

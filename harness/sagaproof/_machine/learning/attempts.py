@@ -1,0 +1,159 @@
+"""Make one fault-free run with a tool call under close watch, and say how far that call got."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any, Final, NamedTuple
+
+from sagaproof._machine.learning.rest_fakes import Lessons, RestFakes
+from sagaproof._machine.learning.tracing import Line, Raised, Tracer, original_of
+from sagaproof._machine.learning.watched_json import Read, watching_json
+from sagaproof._machine.live_run import LiveRun
+from sagaproof._machine.routes import Routes
+from sagaproof._machine.run_script import ScriptRuns
+from sagaproof._machine.tool_effects import activity_in
+from sagaproof._model.event import Called, Event, Responded, ToolReturned
+from sagaproof._rest.shaping import Served
+from sagaproof._run.unmodelled import UnusableResponse
+from sagaproof.errors import SagaproofError
+
+_REPEATS_MAX: Final = 25
+"""More requests to one route are a loop that a guess has made endless, such as a made-up `next_page`."""
+
+
+class Call(NamedTuple):
+    """A tool call, after the `earlier` ones. If it `must_write`, a success without an effect is a failure."""
+
+    tool: str
+    args: Mapping[str, Any]
+    earlier: tuple[tuple[str, Mapping[str, Any]], ...] = ()
+    must_write: bool = False
+
+
+class Progress(NamedTuple):
+    """How far a call got, by what the services saw. A greater one is further."""
+
+    works: bool
+    has_effect: bool
+    accepted_requests: int
+    requests: int
+
+
+@dataclass(frozen=True)
+class Attempt:
+    """A call under some lessons.
+
+    Attributes:
+        call: The call.
+        lessons: The lessons.
+        result: What the tool returned, or the text of its failure.
+        progress: How far it got.
+        raised: The exceptions in the user's code, in order, unless the call works.
+        lines: The lines of the user's code that ran, with their globals.
+        served: The responses to it that lessons may change.
+        reads: The uses of the responses of the run. A client may keep one from signing in.
+        is_blocked: Whether it reached for a host or a route that the test lacks, or never ended.
+    """
+
+    call: Call
+    lessons: Lessons
+    result: Any
+    progress: Progress
+    raised: Sequence[Raised]
+    lines: Mapping[Line, Mapping[str, Any]]
+    served: Sequence[Served]
+    reads: Sequence[Read]
+    is_blocked: bool
+
+    @cached_property
+    def error(self) -> Raised | None:
+        """The exception behind the failure, if there is one."""
+        return original_of(list(self.raised))
+
+    @property
+    def is_looping(self) -> bool:
+        """Whether it sent one request again and again."""
+        return any(count > _REPEATS_MAX for count in Counter(one.route for one in self.served).values())
+
+
+class Attempts:
+    """Makes the attempts of one machine. `counts` has their number for each tool."""
+
+    def __init__(self, trials: ScriptRuns, routes: Routes) -> None:
+        self.counts: Counter[str] = Counter()
+        self.fakes = RestFakes(trials.runner.world.state)
+        self._trials = trials
+        self._routes = routes
+
+    def make(self, call: Call, lessons: Lessons) -> Attempt:
+        """Make a call with these lessons, which apply only meanwhile."""
+        self.counts[call.tool] += 1
+        adopted, self.fakes.lessons = self.fakes.lessons, lessons
+        try:
+            with self.fakes.recording() as served, watching_json(served) as reads:
+                tracer = Tracer(reads)
+                with tracer.tracing():
+                    return self._watched(call, tracer, served, reads)
+        finally:
+            self.fakes.lessons = adopted
+            self._trials.runner.forget_leaks()
+
+    def _watched(self, call: Call, tracer: Tracer, served: list[Served], reads: list[Read]) -> Attempt:
+        runner = self._trials.runner
+        run, made, start, served_before = None, None, None, 0
+        try:
+            with suppress(SagaproofError):  # the world has it too, if it is about a request
+                run = LiveRun(self._trials, self._routes, fault_free=True)
+                for tool, args in call.earlier:
+                    if run.reach(tool):
+                        run.take_turn(run.draft.new_call(tool, args))
+                if run.reach(call.tool):
+                    start, served_before = len(runner.world.state.log), len(served)
+                    tracer.begin_call()
+                    turn = run.draft.new_call(call.tool, call.args)
+                    run.take_turn(turn)
+                    made = next((one for one in run.made() if one.call_id == turn.call_id), None)
+            state = runner.world.state
+            events = [] if start is None else state.log[start:]
+            returned = [event.text for event in events if isinstance(event, ToolReturned)]
+            result = "".join(returned[-1:]) if made is None else made.result
+            is_ok = made is not None and not _reports(result, tracer.raised)
+            has_effect = activity_in(events, state.operations, state.tables, succeeded=is_ok).has_effect
+            works = is_ok and (has_effect or not call.must_write)
+            is_blocked = runner.has_leaked or not isinstance(state.error, UnusableResponse | None)
+            return Attempt(
+                call,
+                self.fakes.lessons,
+                result,
+                Progress(works and not is_blocked, has_effect, *_count_requests(events)),
+                () if works else tuple(tracer.raised),
+                dict(tracer.lines),
+                served[served_before:],
+                tuple(reads),
+                is_blocked,
+            )
+        finally:
+            if run is not None:
+                run.abandon()
+
+
+def _reports(result: Any, raised: Sequence[Raised]) -> bool:
+    """Return whether a result that looks like a success quotes an exception, as `f"Sorry: {error}"` does."""
+    text = repr(result) + str(result)
+    # A result may have the key `'name'` although the code has got over a `KeyError` for it.
+    quotes = (str(one.error).partition("\n")[0] for one in raised)
+    return any(quote and text.count(quote) > text.count(f"{quote}:") for quote in quotes)
+
+
+def _count_requests(events: Sequence[Event]) -> tuple[int, int]:
+    """Return the number of different requests that succeeded, and of all. A loop does not add any."""
+    called = [event for event in events if isinstance(event, Called)]
+    kinds = {
+        event.call: (event.point.operation, event.site, str(event.args.get("request"))) for event in called
+    }
+    accepted = {kinds.get(event.call) for event in events if isinstance(event, Responded) and event.ok}
+    return len(accepted), len(set(kinds.values()))
