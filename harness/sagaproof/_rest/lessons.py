@@ -41,7 +41,7 @@ class Lesson(NamedTuple):
     | convert | an example     | a value of another type gets that of the example                      |
     | replace | [old, new]     | that one value is replaced, as "active" is with the vendor's "open"   |
     | uuid    |                | a numeric id becomes a UUID                                           |
-    | keep    | names          | an object loses all other fields                                      |
+    | keep    | names          | an object loses all other fields, except those of other lessons       |
     | status  | a number       | the response has this status                                          |
     | find    | a `query_key`  | that one search finds an object, instead of none                      |
     """
@@ -69,8 +69,12 @@ def apply_lessons(
     for lesson in lessons:
         if lesson.action == "status":
             status = lesson.value
-        elif lesson.action != "find":
+        elif lesson.action not in {"find", "keep"}:
             body = _changed(body, lesson.path, lesson, content, None)
+    for lesson in lessons:
+        if lesson.action == "keep":
+            needed = [one.path[-1] for one in lessons if one.path and one.path[:-1] == lesson.path]
+            body = _changed(body, lesson.path, lesson._replace(value=[*lesson.value, *needed]), content, None)
     return status, body
 
 

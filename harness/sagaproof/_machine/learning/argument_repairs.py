@@ -9,16 +9,21 @@ from contextlib import suppress
 from copy import deepcopy
 from typing import Any, Final, NamedTuple
 
+from sagaproof._machine.arguments import UNKNOWN
 from sagaproof._machine.known_values import Label, unique
 from sagaproof._machine.learning.attempts import Attempt
+from sagaproof._machine.learning.edits import value_for
 from sagaproof._machine.learning.stated_values import stated_times, stated_values
 from sagaproof._machine.learning.tested_constants import read_line, tested_constants
 from sagaproof._machine.schemas import ArgumentSchema, schema_of
 from sagaproof._rest.lessons import MISSING
-from sagaproof._words import ends_period, is_time_field, words_of
+from sagaproof._rest.objects import SEED_IDS, as_uuid
+from sagaproof._words import ends_period, is_id, is_reference, is_time_field, words_of
 
 _DEPTH_MAX: Final = 4
 _VALUES_MAX: Final = 3
+_SOMEONE: Final = {"name": "Kim", "email": "kim@example.test"}
+_SEED_IDS: Final = (*SEED_IDS, *map(int, SEED_IDS), as_uuid(SEED_IDS[0]))
 _LOOKS_LIKE_TIME: Final = re.compile(r"\d{4}-\d\d-\d\d|\d\d:\d\d")
 
 Plausible = Callable[[Label, ArgumentSchema], Sequence[Any]]
@@ -50,12 +55,13 @@ class ArgumentRepairs:
         omitted = [slot for slot in slots if slot.value is MISSING]
         given = [slot for slot in slots if slot.value is not MISSING and not _has_slots(slot)]
         named = [slot for slot in omitted if _names(complaint, slot.name)]
-        blamed = [slot for slot in given if _quotes(complaint, slot.value)]
-        blamed += [slot for slot in given if slot not in blamed and _names(complaint, slot.name)]
-        others = [slot for slot in given if slot not in blamed]
+        blamed = [slot for slot in given if _blame(slot, attempt, complaint)]
+        blamed.sort(key=lambda slot: -_blame(slot, attempt, complaint))
+        others = sorted((slot for slot in given if slot not in blamed), key=lambda slot: is_id(slot.name))
 
         yield _with(args, self._first_values(named))
         times = [slot for slot in given if _takes_time(slot)]
+        yield from _with_missed_key(args, slots, attempt)
         yield from self._each(args, blamed, lambda slot: _stated(complaint, slot))
         yield _with(args, _first_of(times, lambda slot: _times(complaint, slot)))
         yield _with(args, _first_of(given, lambda slot: _times(self._about(slot), slot)))
@@ -64,6 +70,9 @@ class ArgumentRepairs:
         yield from self._each(args, blamed, self._values)
         yield from self._each(args, [one for one in others if isinstance(one.value, bool)], self._values)
         yield from self._each(args, times, lambda slot: _times(complaint, slot))
+        yield from self._each(args, () if blamed or named else others, lambda slot: _stated(complaint, slot))
+        # An update needs just one more argument, and others would only be made-up values.
+        yield from self._each(args, omitted[:_VALUES_MAX] if attempt.changes_nothing else (), self._values)
         yield _with(args, self._first_values(omitted))
         for slot in (*named, *omitted):
             yield _with(args, self._first_values([slot]))
@@ -85,10 +94,14 @@ class ArgumentRepairs:
 
     def _values(self, slot: _Slot) -> list[Any]:
         values = list(self._plausible(Label(slot.name, self._tool), slot.schema))
+        if is_id(slot.name) and len(values) > 1:
+            values = [value for value in values if value != UNKNOWN]
         if slot.schema.type in ("integer", "number"):
             values.insert(1, 1)  # a position, a rating or a quantity
+        if slot.schema.type == "boolean" and slot.value is MISSING:
+            values.sort(key=lambda value: value in slot.schema.examples)  # its default changes nothing
         if slot.path[-1] == 0 and slot.schema.type is None:
-            values.insert(0, {})  # an item of a plain `list`
+            values.insert(0, _SOMEONE)  # an item of a plain `list`
         return values
 
     def _about(self, slot: _Slot) -> str:
@@ -99,6 +112,8 @@ class ArgumentRepairs:
 
 def complaint_of(attempt: Attempt) -> str:
     """Return what a tool has said and raised, as plain text."""
+    if attempt.changes_nothing:
+        return ""  # its result is data
     errors = [str(one.error) for one in attempt.raised[-_VALUES_MAX:]]
     return "\n".join([*_texts_in(attempt.result), *errors])
 
@@ -135,6 +150,13 @@ def _has_slots(slot: _Slot) -> bool:
     return isinstance(slot.value, dict | list) and bool(slot.value)
 
 
+def _blame(slot: _Slot, attempt: Attempt, complaint: str) -> int:
+    """Return how many signs point at an argument. The items of a plain `list` may have any type."""
+    is_type_error = attempt.error is not None and isinstance(attempt.error.error, TypeError | AttributeError)
+    is_untyped = slot.schema.type is None and slot.path[-1] == 0
+    return _quotes(complaint, slot.value) + _names(complaint, slot.name) + (is_type_error and is_untyped)
+
+
 def _names(text: str, name: str) -> bool:
     """Return whether a text has a name, also as `start time` for `start_time`."""
     pattern = r"[ _-]?".join(map(re.escape, words_of(name)))
@@ -156,14 +178,29 @@ def _times(text: str, slot: _Slot) -> list[str]:
 
 def _stated(text: str, slot: _Slot) -> list[Any]:
     values = stated_values(text, is_end=ends_period(slot.name))
+    if is_reference(slot.name) and slot.value in _SEED_IDS:
+        # What follows `no order 101` is no better id, unless it asks for another form of the same.
+        return [value for value in values if value in _SEED_IDS]
     return [value for value in values if value != slot.name]
+
+
+def _with_missed_key(
+    args: Mapping[str, Any], slots: Sequence[_Slot], attempt: Attempt
+) -> Iterator[dict[str, Any]]:
+    """Add the key of a `KeyError` to an object whose schema does not list its fields."""
+    error = None if attempt.error is None else attempt.error.error
+    if not isinstance(error, KeyError) or not error.args or not isinstance(key := error.args[0], str):
+        return
+    for slot in slots:
+        if isinstance(slot.value, dict) and key not in slot.value and not slot.schema.has_properties:
+            yield _with(args, [(slot, {**slot.value, key: value_for(key)})])
 
 
 def _tested(attempt: Attempt, slot: _Slot) -> list[Any]:
     """Return the constants with which the code has compared an argument, as in `if action == "create"`."""
     found = []
     for line, module in attempt.lines.items():
-        if read_line(line).mentions(slot.name):
+        if read_line(line).mentions(slot.name) and not is_reference(slot.name):
             found += [value for value in tested_constants(line, module) if value != slot.name]
     return found
 

@@ -56,6 +56,7 @@ class Attempt:
         lines: The lines of the user's code that ran, with their globals.
         served: The responses to it that lessons may change.
         reads: The uses of the responses of the run. A client may keep one from signing in.
+        changes_nothing: Whether it succeeded with a write that had no effect.
         is_blocked: Whether it reached for a host or a route that the test lacks, or never ended.
     """
 
@@ -67,6 +68,7 @@ class Attempt:
     lines: Mapping[Line, Mapping[str, Any]]
     served: Sequence[Served]
     reads: Sequence[Read]
+    changes_nothing: bool
     is_blocked: bool
 
     @cached_property
@@ -122,7 +124,7 @@ class Attempts:
             returned = [event.text for event in events if isinstance(event, ToolReturned)]
             result = "".join(returned[-1:]) if made is None else made.result
             is_ok = made is not None and not _reports(result, tracer.raised)
-            has_effect = activity_in(events, state.operations, state.tables, succeeded=is_ok).has_effect
+            tried_write, has_effect, *_ = activity_in(events, state.operations, state.tables, succeeded=is_ok)
             works = is_ok and (has_effect or not call.must_write)
             is_blocked = runner.has_leaked or not isinstance(state.error, UnusableResponse | None)
             return Attempt(
@@ -134,6 +136,7 @@ class Attempts:
                 dict(tracer.lines),
                 served[served_before:],
                 tuple(reads),
+                is_ok and tried_write and not has_effect,
                 is_blocked,
             )
         finally:

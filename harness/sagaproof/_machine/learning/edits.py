@@ -41,7 +41,7 @@ class Edits:
         """Add a missing field, with a value that suits its name."""
         if twin := _twin_of(place):
             return self.plus(place, "alias", twin)
-        return self.give(place, _value_for(place.name))
+        return self.give(place, value_for(place.name))
 
     def give(self, place: Place, example: Any) -> Edits:
         """Give a place this value, or if it has one from the fake's state, only its type."""
@@ -71,18 +71,8 @@ class Edits:
         edits, names = self, list(parent.value)
         for lesson in self.lessons.get(service, ()):
             if lesson[:3] == (route, "keep", path):
-                edits = edits._without(parent, lesson)
-        return edits.plus(parent, "keep", [name for name in self._kept(parent, names) if name != place.name])
-
-    def _kept(self, parent: Place, names: list[str]) -> list[str]:
-        """Leave out the fields that an earlier edit of the same response has removed."""
-        service, route, path = parent.key
-        own = self.lessons.get(service, ())
-        for position, lesson in enumerate(own):
-            if lesson[:3] == (route, "keep", path):
-                added = [one.path[-1] for one in own[position:] if one.path and one.path[:-1] == path]
-                return [name for name in names if name in lesson.value or name in added]
-        return names
+                edits, names = self._without(parent, lesson), lesson.value
+        return edits.plus(parent, "keep", [name for name in names if name != place.name])
 
     def is_made_up(self, place: Place) -> bool:
         """Return whether the value of a place is from a lesson."""
@@ -150,7 +140,7 @@ def _twin_of(place: Place) -> str:
     return "id" if is_id(place.name) and is_own else ""
 
 
-def _value_for(name: str) -> Any:  # noqa: PLR0911  # one for each kind of name
+def value_for(name: str) -> Any:  # noqa: PLR0911  # one for each kind of name
     """Return a first guess. If its type is wrong, the next error says so."""
     words = words_of(name) or [""]
     if mentions_trouble(name) or "next" in words or "cursor" in words:

@@ -70,8 +70,10 @@ class Learner:
             return None
         lessons = self.fakes.lessons
         failures = [self._attempt(call, may_guess=False) for call in self._failures[tool].values()]
-        first = max(failures, key=_rank)
+        first, repaired = max(failures, key=_rank), self.fakes.lessons
         best = self._search_arguments(first, repairs)
+        if best is first:
+            self.fakes.lessons = repaired  # what other arguments needed is of no use
         if not best.progress.works and self._has_runs_left(tool):
             best = self._attempt(best.call, may_guess=True)
         if not (best.progress.works or best.progress > first.progress or best.is_blocked):

@@ -60,8 +60,9 @@ def repairs(attempt: Attempt) -> Iterator[Edits]:
 
 def guesses(attempt: Attempt) -> Iterator[Edits]:
     """Yield edits for code that has looked at a response and given up, as after `if not body.get("ok")`."""
-    if not attempt.served:
-        return
+    error = attempt.error
+    if not attempt.served or (error is not None and validation_errors.complaints_of(error.error)):
+        return  # a validation error leaves nothing to guess
     edits, last = Edits(attempt.lessons, attempt.reads), root_of(attempt.served[-1])
     tested = [one for line, module in attempt.lines.items() for one in tested_constants(line, module)]
     names = {name for line in attempt.lines for name in read_line(line).names}
@@ -83,7 +84,8 @@ def guesses(attempt: Attempt) -> Iterator[Edits]:
             yield edits.give(place, _opposite_of(place.value))
     if isinstance(last.served.content, list) and isinstance(last.value, dict):
         yield edits.give(last, [])  # for `if not isinstance(body, list)`
-    if attempt.progress.has_effect:  # a library may check the status
+    if attempt.progress.has_effect and last.served.response.status != HTTPStatus.NO_CONTENT:
+        # A library may check the status.
         yield from (edits.plus(last, "status", int(status)) for status in others)
 
 
@@ -95,7 +97,7 @@ def _suspects(attempt: Attempt, reads: Sequence[Read]) -> list[Place]:
         if isinstance(read.place.value, list) and read.place.value:
             places.append(read.place.at(0))
     for served in reversed(attempt.served[-_SUSPECTS_MAX:]):
-        places += places_in(root_of(served))
+        places += places_in(root_of(served)) if served.response.body else ()
     return places
 
 
@@ -119,9 +121,9 @@ def _for_key(key: object, suspects: Sequence[Place], edits: Edits) -> Iterator[E
         yield from (edits.give(place, [{}]) for place in objects)
         return
     missed = [place for place in suspects if place.value is MISSING and place.name == key]
-    for place in _distinct([*missed, *(place.at(key) for place in objects)]):
-        if place.value is MISSING:
-            yield edits.supply(place)
+    places = _distinct(missed)[:2] or [place.at(key) for place in objects if key not in place.value]
+    yield from map(edits.supply, places)
+    yield from (edits.give(place, None) for place in places[:1])  # as for `while body["more"]`
 
 
 def _for_unknown_value(
@@ -224,13 +226,7 @@ def _compared_with(read: Read, attempt: Attempt) -> list[Any]:
     for one in (line, *related):
         if read_line(one).compares:
             constants = tested_constants(one, attempt.lines[one])
-            keys = {
-                part
-                for other in attempt.reads
-                if (other.code, other.line) == one
-                for part in other.place.path
-            }
-            return [value for value in constants if value not in keys and value != read.place.value][:2]
+            return [value for value in constants if value != read.place.value][:2]
     return []
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterator
-from itertools import islice
 from typing import Final, NamedTuple
 
 from sagaproof._machine.learning.attempts import Attempt, Attempts, Call, Progress
@@ -70,6 +69,8 @@ class ResponseSearch:
             before_guess = step.attempt.progress if is_guess else step.before_guess
             if _rank(attempt) > _rank(best) and (before_guess is None or attempt.progress > before_guess):
                 best = attempt
+            if not is_guess and _rank(attempt) > _rank(step.attempt):
+                stack.pop()  # that exception is dealt with, so its other repairs are of no use
             stack.append((_Step(attempt, before_guess), _proposals(attempt, may_guess=may_guess)))
         return best
 
@@ -85,8 +86,13 @@ class ResponseSearch:
 
 def _proposals(attempt: Attempt, *, may_guess: bool) -> Iterator[tuple[Lessons, bool]]:
     """Yield lessons to try, and whether each is a guess. A failure after a write is always worth one."""
-    for edits in islice(repairs(attempt), _REPAIRS_PER_STEP):
-        yield edits.lessons, False
+    proposed = [attempt.lessons]
+    for edits in repairs(attempt):
+        if len(proposed) > _REPAIRS_PER_STEP:
+            break
+        if edits.lessons not in proposed:
+            proposed.append(edits.lessons)
+            yield edits.lessons, False
     if may_guess or attempt.progress.has_effect:
         for edits in guesses(attempt):
             yield edits.lessons, True

@@ -107,7 +107,7 @@ def _directives_of(layout: re.Match[str]) -> str:
 
 def _listed(text: str) -> Iterator[str]:
     """Yield the values in `one of: low, high`, `e.g. Europe/Paris` and `'open'`."""
-    for found in _INTRODUCED.finditer(text):
+    for found in sorted(_INTRODUCED.finditer(text), key=lambda found: not found["example"]):
         sentence = re.split(r"\.(?:\s|$)", found["values"])[0]
         items = [item.strip(" '\"`") for item in _SEPARATOR.split(sentence)]
         if len(items) > 1 or found["example"]:

@@ -21,7 +21,7 @@ _TESTS: Final = frozenset({"COMPARE_OP", "CONTAINS_OP", "IS_OP"})
 
 @dataclass(slots=True)
 class LineOfCode:
-    """The names and the constants in a line, and whether it compares anything."""
+    """The names and keys in a line, whether it compares anything, and the `constants` it compares with."""
 
     names: list[str] = field(default_factory=list)
     constants: list[Any] = field(default_factory=list)
@@ -29,7 +29,7 @@ class LineOfCode:
 
     def mentions(self, name: str) -> bool:
         """Return whether it uses a variable, an attribute or a key with this name."""
-        return name in self.names or name in self.constants
+        return name in self.names
 
 
 def read_line(line: Line) -> LineOfCode:
@@ -41,7 +41,7 @@ def read_line(line: Line) -> LineOfCode:
 def tested_constants(line: Line, module: Mapping[str, Any]) -> list[Any]:
     """Return the constants that a line compares with, and the members of the tables and enums that it uses."""
     code = read_line(line)
-    named = [module[name] for name in code.names if name in module]
+    named = [module[name] for name in code.names if name in module and name not in code.constants]
     if code.compares:
         values = [*code.constants, *named]
     else:
@@ -68,15 +68,20 @@ def _is_plain(value: object) -> bool:
 @lru_cache(maxsize=256)
 def _lines_of(code: CodeType) -> dict[int | None, LineOfCode]:
     lines: dict[int | None, LineOfCode] = {}
+    operands: list[Any] = []
     for instruction in dis.get_instructions(code):
         number = instruction.positions.lineno if instruction.positions else None
         line = lines.setdefault(number, LineOfCode())
         value = instruction.argval
         if instruction.opname in _TESTS:
             line.compares = True
+            line.constants += operands
         elif instruction.opname in {"LOAD_CONST", "LOAD_SMALL_INT"}:
-            line.constants.append(value)
+            line.names += [value] if isinstance(value, str) else []
+            operands = [value]
+            continue
         elif instruction.opname.startswith(("LOAD_", "STORE_")):
             # From Python 3.13, one instruction may load two variables.
             line.names.extend(name for name in (value if type(value) is tuple else [value]) if name)
+        operands = []
     return lines

@@ -46,18 +46,25 @@ def complaints_of(error: BaseException) -> list[Complaint]:
 
 def repairs(complaints: Sequence[Complaint], suspects: Sequence[Place], edits: Edits) -> Iterator[Edits]:
     """Yield a repair for each of the `suspects` that the model may have been built from, the best first."""
-    matches = []
-    for base in suspects:
-        found = [(one, place) for one in complaints if (place := _located(one, base)) is not None]
-        if found:
-            matches.append(found)
-    matches.sort(key=lambda found: -len(found))
-    for found in matches:
+    # The code may have put one response into another, as in `Ticket(**ticket, notes=notes)`.
+    innermost = [one._replace(location=one.location[-1:]) for one in complaints]
+    for found in _matches(complaints, suspects) or _matches(innermost, suspects):
         yield _repaired(found, edits)
     # The code may pass fields one by one, as in `Ticket(title=body.get("subject"))`.
     for complaint in complaints[:1]:
         for place in _sources_of(complaint, suspects):
             yield _repaired([(complaint, place)], edits)
+
+
+def _matches(
+    complaints: Sequence[Complaint], suspects: Sequence[Place]
+) -> list[list[tuple[Complaint, Place]]]:
+    matches = []
+    for base in suspects:
+        found = [(one, place) for one in complaints if (place := _located(one, base)) is not None]
+        if found:
+            matches.append(found)
+    return sorted(matches, key=lambda found: -len(found))
 
 
 def _sources_of(complaint: Complaint, suspects: Sequence[Place]) -> list[Place]:

@@ -109,6 +109,7 @@ def _watched(place: Place, reads: list[Read]) -> Any:
 class _Watched(dict[Any, Any]):
     place_in_response: Place
     reads_of_response: list[Read]
+    unpacked_at: tuple[CodeType, int] | None = None
 
     def __getitem__(self, key: Any) -> Any:
         self._note(key)
@@ -141,6 +142,10 @@ class _Watched(dict[Any, Any]):
         if str(frame.f_globals.get("__name__")).startswith("sagaproof._"):
             return  # the tool has passed the response on, and the model reads it
         place, code, line = self.place_in_response, frame.f_code, frame.f_lineno
+        if key is None:
+            self.unpacked_at = (code, frame.f_lasti)
+        elif self.unpacked_at == (code, frame.f_lasti):
+            return  # unpacking reads each field, but shows no interest in it
         if isinstance(key, str):
             self.reads_of_response.append(Read(place.at(key), "value", code, line))
         else:
