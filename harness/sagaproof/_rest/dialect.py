@@ -45,6 +45,7 @@ class RestDialect:
         self.effects_of_run: Callable[[], Sequence[Effect]] = tuple
         self.assumptions: list[str] = []
         self.shaping = Shaping(service, lambda: self.world())  # noqa: PLW0108  # `world` is set later
+        fake.as_read = self.shaping.as_read
         self._document = None if service.openapi is None else document_at(service.openapi)
 
     def prefix_of(self, target: Target) -> str | None:
@@ -75,7 +76,8 @@ class RestDialect:
         elsewhere = self._ids_elsewhere()
         route = self.fake.interpreted(_queried(route, given), fields)
         self.fake.adopt(route, elsewhere)
-        order = Order(route, fields, has_uuids=endpoint is not None and endpoint.has_uuids(route))
+        has_uuids = endpoint.has_uuids(route) if endpoint else False
+        order = Order(route, fields, has_uuids=has_uuids or self.shaping.has_uuids(route.text))
         operation = self.fake.declare(order)
         if operation.full not in self.world().operations:
             self.world().declare(self.fake.operations().values())
@@ -136,12 +138,17 @@ class RestDialect:
         route, endpoint = decoded.order.route, self._endpoint(decoded.request)
         found = body["data"] if route.kind is Kind.LIST else body
         status = 201 if route.kind is Kind.CREATE and is_plural(route.segment) else 200
-        if endpoint is not None and endpoint.schema is not None:
+        is_documented = endpoint is not None and endpoint.schema is not None
+        if endpoint is not None and is_documented:
             body = endpoint.body(route, found)
         else:
             body = list_body(route, found) if route.kind is Kind.LIST else object_body(route, found)
         return self.shaping.response(
-            decoded.request, route.text, endpoint.status if endpoint else status, body
+            decoded.request,
+            route.text,
+            endpoint.status if endpoint else status,
+            body,
+            is_documented=is_documented,
         )
 
     # The rest of a dialect's interface. The fake does nothing by itself, and sends no events.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
@@ -51,6 +51,7 @@ class RestFake(System):
         self.name = name  # type: ignore[misc]  # each instance is a system of its own
         super().__init__()
         self._declared = {}
+        self.as_read: Callable[[str, Record, Iterable[str]], Record] = lambda _collection, _row, _names: {}
         self._addressed: set[str] = set()
         """The collections that requests of this run have named."""
 
@@ -242,7 +243,8 @@ class RestFake(System):
     def _patch(self, route: Route, fields: Record) -> Record:
         row = self._existing(route)
         key = route.id if self.objects.get(route.id) is row else f"{route.collection}/{route.id}"
-        self.objects.rows.setdefault(key, row)  # one of the first objects was there all along
+        # The first objects were there all along, and so were the fields that a machine has added to reads.
+        row = self.objects.rows[key] = {**row, **self.as_read(route.collection, row, fields)}
         changes = {name: _merged(row.get(name), value) for name, value in fields.items() if name != "id"}
         if all(row.get(name) == value for name, value in changes.items()):
             return row
