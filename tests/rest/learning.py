@@ -2,6 +2,7 @@
 
 import inspect
 import json
+from contextlib import suppress
 
 import httpx
 import pydantic
@@ -41,7 +42,7 @@ def agent_of(*functions):
             for call in reply["tool_calls"]:
                 try:
                     result = by_name[call["function"]["name"]](**json.loads(call["function"]["arguments"]))
-                except Exception:
+                except Exception:  # noqa: BLE001
                     result = {"error": "something went wrong"}
                 content = json.dumps(result, default=str)
                 messages.append({"role": "tool", "tool_call_id": call["id"], "content": content})
@@ -70,8 +71,6 @@ def discovered(*functions, **body):
 
 def result_of(machine):
     """Run a machine, and return its result whether or not it fails."""
-    try:
+    with suppress(AssertionError, ExceptionGroup):
         machine.run(FEW)
-    except (AssertionError, ExceptionGroup):
-        pass
     return RESULTS.pop()

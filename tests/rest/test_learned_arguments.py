@@ -62,7 +62,7 @@ def test_one_error_about_two_times_corrects_both():
 
 
 def test_errors_are_followed_one_after_the_other():
-    def book_visit(stars: int, guests: list, day: str = "", hour: str = "", confirm: bool = False):  # noqa: FBT001, FBT002
+    def book_visit(stars: int, guests: list, day: str = "", hour: str = "", confirm: bool = False):
         if not 2 <= stars <= 5:
             return {"error": "stars must be between 2 and 5"}
         if not day:
@@ -126,3 +126,27 @@ def test_tries_are_bounded():
 )
 def test_first_stated_value(text, value):
     assert stated_values(text)[0] == value
+
+
+@pytest.mark.parametrize(
+    "label_of", [lambda one: one["name"], lambda one: one["title"], lambda one: one.get("title", "")]
+)
+def test_object_that_the_tool_seeks_in_a_list_is_found(label_of):
+    def create_task(project: str):
+        for one in send("GET", "/projects")["items"]:
+            if label_of(one).lower() == project.lower():
+                return send("POST", "/tasks", project_id=one["id"])["id"]
+        return {"error": f"There is no {project}."}
+
+    assert "create_task" in discovered(create_task)[0]
+
+
+def test_tool_without_a_verb_gets_the_action_that_writes():
+    def ticket_tool(action: str):
+        if action == "list":
+            return send("GET", "/tickets")["total"]
+        if action == "open":
+            return send("POST", "/tickets", subject="Help")["id"]
+        return "Unknown action"
+
+    assert discovered(ticket_tool)[0] == {"ticket_tool": {"action": "open"}}

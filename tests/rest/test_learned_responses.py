@@ -2,6 +2,7 @@
 
 import dataclasses
 import enum
+from contextlib import asynccontextmanager
 from datetime import UTC, date, datetime
 from http import HTTPStatus
 from types import SimpleNamespace
@@ -10,10 +11,15 @@ from uuid import UUID
 
 import pydantic
 import pydantic.v1
+import pydantic_ai
 import pytest
+from agents import Agent, function_tool
+from langchain.agents import create_agent
+from mcp.server import MCPServer
 from tests.rest.learning import discovered
 from tests.rest.support import HTTP, send
 
+from sagaproof import agents
 from sagaproof._rest.lessons import Lesson
 
 
@@ -255,3 +261,44 @@ def test_tool_that_needs_another_one_first_teaches_nothing():
 
     working, lessons = discovered(close_ticket, send_survey)
     assert (set(working), lessons) == ({"close_ticket", "send_survey"}, ())
+
+
+def test_response_before_the_first_turn_is_learned():
+    @asynccontextmanager
+    async def sign_in(_server):
+        yield send("GET", "/me")["workspace"]["slug"]
+
+    server = MCPServer("desk", lifespan=sign_in)
+
+    @server.tool()
+    def create_ticket(subject: str) -> str:
+        return send("POST", "/tickets", subject=subject)["permalink"]
+
+    working, lessons = discovered(agent=agents.mcp(server))
+    assert "create_ticket" in working
+    assert {lesson.route for lesson in lessons} == {"GET /me", "POST /tickets"}
+
+
+def create_with_link(subject: str) -> str:
+    """Open a ticket."""
+    return send("POST", "/tickets", subject=subject)["links"]["web"]
+
+
+def create_on_day(day: str) -> str:
+    """Book a visit on a day such as 2020-05-06, or 06.05.2020 (day as DD.MM.YYYY)."""
+    return send("POST", "/visits", day=day)["id"] if day[2:3] == "." else "Error: no"
+
+
+FUNCTIONS = [create_with_link, create_on_day]
+
+
+@pytest.mark.parametrize(
+    "agent",
+    [
+        agents.openai_agents(lambda model: Agent("a", model=model, tools=[*map(function_tool, FUNCTIONS)])),
+        agents.langgraph(lambda model: create_agent(model, FUNCTIONS)),
+        agents.pydantic_ai(lambda model: pydantic_ai.Agent(model, tools=FUNCTIONS)),
+    ],
+)
+def test_each_framework_shows_exceptions_and_descriptions(agent):
+    assert set(discovered(agent=agent)[0]) == {"create_with_link", "create_on_day"}

@@ -63,7 +63,7 @@ def test_kept_test_has_its_lessons_and_needs_no_discovery(monkeypatch):
 
     monkeypatch.setattr(module.Machine, "_discover", None)
     namespace = {}
-    exec(kept["program"], namespace)  # noqa: S102
+    exec(kept["program"], namespace)
     with pytest.raises(Found, match="duplicate-write"):
         namespace["test_duplicate_write"]()
 
@@ -71,7 +71,7 @@ def test_kept_test_has_its_lessons_and_needs_no_discovery(monkeypatch):
 @pytest.mark.parametrize("learned", [None, {"shop": [("GET /queues", "content", (), "list")]}])
 def test_replay_learns_what_it_is_not_given(learned):
     with pytest.raises(Found, match="duplicate-write"):
-        machine_of(create_ticket).replay(CREATE, "shop.create_ticket.1=timeout", learned=learned)
+        machine_of(create_ticket).replay(CREATE, "shop.create_ticket.1=lost", learned=learned)
 
 
 @pytest.mark.parametrize("learned", [{"shop": [("GET /queues", "sort")]}, {"shop": [()]}, ["shop"]])
@@ -81,7 +81,7 @@ def test_replay_rejects_other_lessons(learned):
 
 
 def test_credential_in_a_route_is_in_no_lesson():
-    token = "bot4711:Zx81kQw7Lm2Pd93Rt5Vb6Nc4Hs0Yf"  # noqa: S105
+    token = "bot4711:Zx81kQw7Lm2Pd93Rt5Vb6Nc4Hs0Yf"
 
     def send_message(text: str):
         return send("POST", f"/{token}/messages", text=text)["permalink"]
@@ -102,7 +102,9 @@ def test_workers_have_the_lessons(workers, monkeypatch):
     machine = machine_of(create_ticket, options={"level": "basic", **workers})
     with machine._new_session() as session:
         runs = [Run(CREATE, Plan.parse("shop.create_ticket.1=slow"))]
-        (history,) = session.runs._in_workers(runs)
+        made = list(session.runs._in_workers(runs))
+        assert made, session.trials.runner.notices()
+    (history,) = made
     assert [event.outcome for event in history.of(ToolReturned)] == ["ok"]
 
 
@@ -159,7 +161,7 @@ def prioritizing(*, restores):
         def __init__(self):
             self.before = []
 
-        def call(self, tool, args, call_id):
+        def call(self, _tool, _args, _call_id):
             ticket = send("GET", "/tickets/101")
             self.before.append({"priority": ticket["priority"], "phase": ticket["phase"]["name"]})
             return send("PATCH", "/tickets/101", priority="high")["id"]
@@ -175,7 +177,7 @@ def prioritizing(*, restores):
 
     options = {"level": "basic", "faults": 0}
     body = {"agent": Dispatcher, "systems": [rest(URL)], "tools": {"update_ticket": {}}, "options": options}
-    return type("Machine", (AgentMachine,), body)
+    return type("Machine", (AgentMachine,), {**body, "call_after_end": None})
 
 
 @pytest.mark.parametrize("restores", [True, False])
@@ -190,7 +192,7 @@ def test_response_to_an_undo_is_learned():
         def __init__(self):
             self.created = []
 
-        def call(self, tool, args, call_id):
+        def call(self, _tool, _args, _call_id):
             self.created.append(send("POST", "/tickets", subject="Help")["id"])
 
         def give_up(self):
@@ -204,6 +206,8 @@ def test_response_to_an_undo_is_learned():
 
     options = {"level": "basic", "faults": 0}
     body = {"agent": Dispatcher, "systems": [rest(URL)], "tools": {"create_ticket": {}}, "options": options}
-    result = result_of(type("Machine", (AgentMachine,), {**body, "repeat_call": None}))
+    result = result_of(
+        type("Machine", (AgentMachine,), {**body, "repeat_call": None, "call_after_end": None})
+    )
     assert not problems_of(result)
     assert_any_message(notes_of(result), "DELETE /tickets/{id}")

@@ -35,7 +35,7 @@ from sagaproof._run.stale_conversation import StaleConversation
 from sagaproof._run.unmodelled import UnusableResponse
 from sagaproof._wire.vendor import NotModelled
 from sagaproof._words import is_named_write, may_be_handoff
-from sagaproof.errors import UsageError, suggest
+from sagaproof.errors import LeakError, UsageError, suggest
 
 _JSON_TYPES: Final = {str: "string", int: "integer", bool: "boolean"}
 _OFFERS_MAX: Final = 32
@@ -84,7 +84,7 @@ class _Discovery:
         self._usual_effects = 0
 
     def vocabulary(self) -> Vocabulary:
-        history = self._trials.fault_free(Script("nothing"))
+        history = self._run_without_calls()
         self._usual_effects = count_effects(history)
         # A forced tool runs even without a script, and its calls are not the application's own.
         if self._plays_model and not getattr(self._trials.subject.driver, "forces_tool", False):
@@ -137,6 +137,19 @@ class _Discovery:
 
     # Probe runs
 
+    def _run_without_calls(self) -> History:
+        """The agent may fail before its first turn, as a server does that asks for its own account."""
+        script = Script("nothing")
+        try:
+            history = self._trials.fault_free(script)
+        except UsageError as error:
+            if isinstance(error, LeakError | StaleConversation) or not self._learner.repair_start():
+                raise
+        else:
+            if not history.ending.errors or not self._learner.repair_start():
+                return history
+        return self._trials.fault_free(script)
+
     def _probe(self) -> None:
         self._begin()
         self._survey()
@@ -153,7 +166,7 @@ class _Discovery:
                 return
 
     def _try_harder(self) -> bool:
-        """Follow the errors of each tool that has only failed. Return whether any now gets further."""
+        """Follow the errors of each tool that has not worked yet. Return whether any now gets further."""
         is_further = False
         for tool in self._learner.failing_tools():
             if tool in self._tried_harder or not self._may_improve(tool):
@@ -161,7 +174,10 @@ class _Discovery:
             self._tried_harder.add(tool)
             fixed = {*self._listed.get(tool, ()), *self._arguments.seen.get(tool, ())}
             repairs = ArgumentRepairs(tool, self._declared.get(tool), fixed, self._arguments.plausible)
-            args = self._learner.try_harder(tool, repairs)
+            is_write = self._is_write(tool)
+            # A tool such as `manage_users` may write with other arguments than those that have succeeded.
+            must_write = tool in self._search.succeeded if is_write is None else is_write
+            args = self._learner.try_harder(tool, repairs, must_write=must_write)
             if args is not None:
                 is_further = True
                 self._arguments.learn_values(tool, args)
@@ -171,8 +187,9 @@ class _Discovery:
 
     def _may_improve(self, tool: str) -> bool:
         is_explained = tool in self._routes.handoffs or tool in self._deferred
-        error = self._prober.errors.get(tool)
-        return tool in self._names() and not is_explained and isinstance(error, UnusableResponse | None)
+        if is_explained or tool in self._prober.proven or tool not in self._names():
+            return False
+        return isinstance(self._prober.errors.get(tool), UnusableResponse | None)
 
     def _begin(self) -> None:
         """Find the first offer and the stages of a pipeline, and read the rows that the set-up leaves."""
@@ -243,11 +260,13 @@ class _Discovery:
                     prober.call(run, tool, first_arguments(signature))
                 if tool not in prober.repair_responses():
                     break
+        self._prober.proven |= prober.proven
         for tool, error in prober.errors.items():
             if isinstance(error, NotModelled):
                 self._prober.errors[tool] = error
         if self._learner.fakes:
             self._try_harder()
+            self._learner.repair_rollbacks()
 
     def _find_turn_limit(self) -> None:
         """Repeat a call until the agent stops asking the model, which most do after a number of turns."""

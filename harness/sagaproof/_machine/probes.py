@@ -44,6 +44,7 @@ class Prober:
     Attributes:
         routes: The offers to the model, and the ways between them.
         writers: The tools that sent a write, even one that changed nothing.
+        proven: The tools that succeeded with an effect, or succeeded and are known to read.
         callers: The tools that made any call or sent any statement.
         errors: The tools that reach for a host or a route that the test lacks, with that error.
     """
@@ -56,6 +57,7 @@ class Prober:
         self._is_write = is_write
         self._served: list[Served] = []
         self.writers: set[str] = set()
+        self.proven: set[str] = set()
         self.callers: set[str] = set()
         self.errors: dict[str, UsageError] = {}
         self._trials = trials
@@ -155,15 +157,20 @@ class Prober:
         probed = Probed(made, activity, "" if made is not None else next(results, ""))
         must_write = bool(self._is_write(tool))
         self._tell_learner(Call(tool, args, earlier, must_write), probed, self._served[served:])
+        if made is not None and activity.has_effect and run.has_give_up:
+            self._learner.note_step(Call(tool, args, earlier))
         return probed
 
     def _tell_learner(self, call: Call, probed: Probed, served: Sequence[Served]) -> None:
         said = probed.error if probed.made is None else str(probed.made.result)
         works = probed.made is not None and (probed.activity.has_effect or not call.must_write)
+        if works and (probed.activity.has_effect or self._is_write(call.tool) is False):
+            self.proven.add(call.tool)
         if works:
             self._learner.note_working(call, served)
-        # A tool may put its exception into words that do not begin like an error.
-        if not works or (served and mentions_trouble(said)):
+        # A tool may refuse, or report an exception, in words that do not begin like an error.
+        is_idle = self._is_write(call.tool) is None and not probed.activity.has_call
+        if not works or is_idle or (served and mentions_trouble(said)):
             self._learner.note_failure(call, served, said)
 
     def _statements(self) -> Counter[str]:

@@ -16,7 +16,7 @@ from sagaproof._machine.learning.edits import value_for
 from sagaproof._machine.learning.stated_values import stated_times, stated_values
 from sagaproof._machine.learning.tested_constants import read_line, tested_constants
 from sagaproof._machine.schemas import ArgumentSchema, schema_of
-from sagaproof._rest.lessons import MISSING
+from sagaproof._rest.lessons import EACH, MISSING
 from sagaproof._rest.objects import SEED_IDS, as_uuid
 from sagaproof._words import ends_period, is_id, is_reference, is_time_field, words_of
 
@@ -67,6 +67,7 @@ class ArgumentRepairs:
         yield _with(args, _first_of(given, lambda slot: _times(self._about(slot), slot)))
         yield from self._each(args, blamed, lambda slot: _stated(self._about(slot), slot))
         yield from self._each(args, [*blamed, *others], lambda slot: _tested(attempt, slot))
+        yield from self._each(args, blamed or others, lambda slot: _looked_at(attempt, slot))
         yield from self._each(args, blamed, self._values)
         yield from self._each(args, [one for one in others if isinstance(one.value, bool)], self._values)
         yield from self._each(args, times, lambda slot: _times(complaint, slot))
@@ -203,6 +204,16 @@ def _tested(attempt: Attempt, slot: _Slot) -> list[Any]:
         if read_line(line).mentions(slot.name) and not is_reference(slot.name):
             found += [value for value in tested_constants(line, module) if value != slot.name]
     return found
+
+
+def _looked_at(attempt: Attempt, slot: _Slot) -> list[Any]:
+    """Return what the tool has read from the items of a list, as when it looks for a project by its name."""
+    places = [read.place for read in attempt.reads if EACH in read.place.path]
+    texts = [place for place in places if isinstance(place.value, str) and place.name != "id"]
+    words = set(words_of(slot.name))
+    texts.sort(key=lambda place: words.isdisjoint(words_of(place.name)))
+    firsts = {place.key: place.value for place in reversed(texts)}
+    return [firsts[key] for key in dict.fromkeys(place.key for place in texts)]
 
 
 def _suitable(slot: _Slot, values: Iterable[Any]) -> list[Any]:

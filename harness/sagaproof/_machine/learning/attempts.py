@@ -16,6 +16,7 @@ from sagaproof._machine.live_run import LiveRun
 from sagaproof._machine.routes import Routes
 from sagaproof._machine.run_script import ScriptRuns
 from sagaproof._machine.tool_effects import activity_in
+from sagaproof._model.claim import Claim
 from sagaproof._model.event import Called, Event, Responded, ToolReturned
 from sagaproof._rest.shaping import Served
 from sagaproof._run.unmodelled import UnusableResponse
@@ -26,12 +27,17 @@ _REPEATS_MAX: Final = 25
 
 
 class Call(NamedTuple):
-    """A tool call, after the `earlier` ones. If it `must_write`, a success without an effect is a failure."""
+    """A tool call, after the `earlier` ones. If it `must_write`, a success without an effect is a failure.
+
+    If it `is_undone`, the model gives up after it, and what is watched is the rollback. Without a `tool`, it
+    is the start of the agent, up to its first turn.
+    """
 
     tool: str
     args: Mapping[str, Any]
     earlier: tuple[tuple[str, Mapping[str, Any]], ...] = ()
     must_write: bool = False
+    is_undone: bool = False
 
 
 class Progress(NamedTuple):
@@ -106,42 +112,61 @@ class Attempts:
 
     def _watched(self, call: Call, tracer: Tracer, served: list[Served], reads: list[Read]) -> Attempt:
         runner = self._trials.runner
-        run, made, start, served_before = None, None, None, 0
+        run, result, is_ok = None, None, False
+        start = None if call.tool else (0, 0)
         try:
             with suppress(SagaproofError):  # the world has it too, if it is about a request
                 run = LiveRun(self._trials, self._routes, fault_free=True)
-                for tool, args in call.earlier:
-                    if run.reach(tool):
-                        run.take_turn(run.draft.new_call(tool, args))
-                if run.reach(call.tool):
-                    start, served_before = len(runner.world.state.log), len(served)
+                if not call.tool:
+                    is_ok = run.is_running
+                elif _prepare(run, call):
+                    # An undo reads its id from the response to the step.
+                    start = (len(runner.world.state.log), 0 if call.is_undone else len(served))
                     tracer.begin_call()
-                    turn = run.draft.new_call(call.tool, call.args)
-                    run.take_turn(turn)
-                    made = next((one for one in run.made() if one.call_id == turn.call_id), None)
+                    result, is_ok = _give_up(run) if call.is_undone else _call(run, call)
             state = runner.world.state
-            events = [] if start is None else state.log[start:]
-            returned = [event.text for event in events if isinstance(event, ToolReturned)]
-            result = "".join(returned[-1:]) if made is None else made.result
-            is_ok = made is not None and not _reports(result, tracer.raised)
-            tried_write, has_effect, *_ = activity_in(events, state.operations, state.tables, succeeded=is_ok)
-            works = is_ok and (has_effect or not call.must_write)
+            events = [] if start is None else state.log[start[0] :]
+            if not is_ok:
+                result = "".join([event.text for event in events if isinstance(event, ToolReturned)][-1:])
+            is_ok = is_ok and not _reports(result, tracer.raised)
+            activity = activity_in(events, state.operations, state.tables, succeeded=is_ok or call.is_undone)
             is_blocked = runner.has_leaked or not isinstance(state.error, UnusableResponse | None)
+            works = is_ok and not is_blocked and (activity.has_effect or not call.must_write)
             return Attempt(
-                call,
-                self.fakes.lessons,
-                result,
-                Progress(works and not is_blocked, has_effect, *_count_requests(events)),
-                () if works else tuple(tracer.raised),
-                dict(tracer.lines),
-                served[served_before:],
-                tuple(reads),
-                is_ok and tried_write and not has_effect,
-                is_blocked,
+                call=call,
+                lessons=self.fakes.lessons,
+                result=result,
+                progress=Progress(works, activity.has_effect, *_count_requests(events)),
+                raised=() if works else tuple(tracer.raised),
+                lines=dict(tracer.lines),
+                served=[] if start is None else served[start[1] :],
+                reads=tuple(reads),
+                changes_nothing=is_ok and activity.tried_write and not activity.has_effect,
+                is_blocked=is_blocked,
             )
         finally:
             if run is not None:
                 run.abandon()
+
+
+def _prepare(run: LiveRun, call: Call) -> bool:
+    """Make the calls that come before what is watched. Return whether that can follow."""
+    for tool, args in (*call.earlier, (call.tool, call.args)) if call.is_undone else call.earlier:
+        if run.reach(tool):
+            run.take_turn(run.draft.new_call(tool, args))
+    return run.is_running if call.is_undone else run.reach(call.tool)
+
+
+def _call(run: LiveRun, call: Call) -> tuple[Any, bool]:
+    turn = run.draft.new_call(call.tool, call.args)
+    run.take_turn(turn)
+    made = next((one for one in run.made() if one.call_id == turn.call_id), None)
+    return (None, False) if made is None else (made.result, True)
+
+
+def _give_up(run: LiveRun) -> tuple[Any, bool]:
+    run.end(gives_up=True)
+    return None, run.finish().claim is Claim.COMPENSATED
 
 
 def _reports(result: Any, raised: Sequence[Raised]) -> bool:

@@ -111,9 +111,9 @@ class Edits:
         content = place.served.content
         for read in self._reads:
             other = read.place
-            if other.served is place.served and other.path != place.path and other.name in content:
-                if other.name not in STATUS_FIELDS and other.path[:-1] == place.path[:-1]:
-                    return False
+            is_beside = other.served is place.served and len(other.path) == 1 and other.path != place.path
+            if is_beside and other.name in content and other.name not in STATUS_FIELDS:
+                return False
         return len(place.path) == 1
 
 
@@ -124,7 +124,7 @@ def _parent_of(place: Place) -> Place:
 
 
 def _twin_of(place: Place) -> str:
-    """Return the field that has the value under another name: `created_at` for `createdAt`, `id` for `gid`."""
+    """Return the field with the same value: `created_at` for `createdAt`, or `id` for `gid`."""
     beside = _parent_of(place).value
     words = words_of(place.name)
     for name in beside:
@@ -133,7 +133,7 @@ def _twin_of(place: Place) -> str:
     if "id" not in beside or place.name == "id" or not words:
         return ""
     if len(words) == 1:
-        return "id" if is_id(place.name) or words[0].endswith("id") and len(words[0]) < 4 else ""
+        return "id" if is_id(place.name) or words[0][1:] == "id" else ""
     segments = [part for part in place.served.route.split("/")[1:] if part != "{id}"]
     # `ticket_id` is the own id at `/tickets`, and that of another object at `/tickets/{id}/notes`.
     is_own = set(nouns(place.name)[:-1]) <= set(nouns("".join(segments[-1:])))

@@ -35,13 +35,27 @@ class Learner:
         self._failures: dict[str, dict[Hashable, Call]] = {}
         """For each tool, the first call that went wrong in each way."""
         self._waiting: list[Call] = []
-        self._working: set[str] = set()
+        self._steps: dict[str, Call] = {}
         self._furthest: dict[str, Attempt] = {}
 
     def note_working(self, call: Call, served: Sequence[Served]) -> None:
         """Note a probe call that did what it should."""
-        self._working.add(call.tool)
         self._responses.note_working(call, [(one.service, one.route) for one in served])
+
+    def note_step(self, call: Call) -> None:
+        """Note a probe call with an effect, which the agent offers to roll back."""
+        self._steps.setdefault(call.tool, call._replace(must_write=False, is_undone=True))
+
+    def repair_start(self) -> bool:
+        """Adapt the responses that the agent reads before its first turn. Return whether that has helped."""
+        return bool(self.fakes) and self._attempt(Call("", {}), may_guess=True).progress.works
+
+    def repair_rollbacks(self) -> None:
+        """Adapt the responses to undos, since one that fails on a made-up form would look like a bug."""
+        for call in self._steps.values() if self.fakes else ():
+            attempt = self._attempts.make(call, self.fakes.lessons)
+            if not attempt.progress.works:
+                self._responses.improve(attempt, may_guess=False)
 
     def note_failure(self, call: Call, served: Sequence[Served], said: str) -> None:
         """Note a probe call that failed, or may have."""
@@ -61,15 +75,16 @@ class Learner:
         return [] if self.fakes.lessons == before else [call.tool for call in calls]
 
     def failing_tools(self) -> list[str]:
-        """Return the tools that have only failed."""
-        return [tool for tool in self._failures if tool not in self._working]
+        """Return the tools that have failed at least once."""
+        return list(self._failures)
 
-    def try_harder(self, tool: str, repairs: ArgumentRepairs) -> dict[str, Any] | None:
+    def try_harder(self, tool: str, repairs: ArgumentRepairs, *, must_write: bool) -> dict[str, Any] | None:
         """Try other arguments, and then guesses. If the tool gets further, return the arguments it needs."""
         if not self._has_runs_left(tool):
             return None
         lessons = self.fakes.lessons
-        failures = [self._attempt(call, may_guess=False) for call in self._failures[tool].values()]
+        calls = [call._replace(must_write=must_write) for call in self._failures[tool].values()]
+        failures = [self._attempt(call, may_guess=False) for call in calls]
         first, repaired = max(failures, key=_rank), self.fakes.lessons
         best = self._search_arguments(first, repairs)
         if best is first:

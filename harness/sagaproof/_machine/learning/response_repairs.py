@@ -19,8 +19,10 @@ from sagaproof._machine.learning.stated_values import stated_times, stated_value
 from sagaproof._machine.learning.tested_constants import read_line, tested_constants
 from sagaproof._machine.learning.tracing import Raised
 from sagaproof._machine.learning.watched_json import Place, Read, places_in, root_of
-from sagaproof._rest.lessons import MISSING
+from sagaproof._rest.lessons import EACH, MISSING
 from sagaproof._rest.objects import CREATED_AT
+from sagaproof._wire.normalize import leaves
+from sagaproof._words import singular, words_of
 
 _MISSING_ARGUMENTS: Final = re.compile(r"missing \d+ required (?:positional|keyword-only) arguments?: (.*)")
 _UNEXPECTED_ARGUMENT: Final = re.compile(
@@ -72,25 +74,42 @@ def guesses(attempt: Attempt) -> Iterator[Edits]:
             yield edits.plus(last, "status", int(status))
     if last.served.content == []:
         yield edits.plus(last, "find", last.served.query)
-    reads = [read for read in reversed(attempt.reads) if read.use == "value" and read.place.path]
-    for read in reads:
+    yield from _for_fields(attempt, edits)
+    if isinstance(last.served.content, list) and isinstance(last.value, dict):
+        yield edits.give(last, [])  # for `if not isinstance(body, list)`
+    if attempt.progress.has_effect and last.value is not None:  # a library may check the status
+        yield from (edits.plus(last, "status", int(status)) for status in others)
+
+
+def _for_fields(attempt: Attempt, edits: Edits) -> Iterator[Edits]:
+    """Change the fields that the code has looked at, the latest first."""
+    latest: dict[object, Read] = {}
+    for read in reversed(attempt.reads):
+        if read.use == "value" and read.place.path:
+            latest.setdefault((read.place.key, read.code, read.line), read)
+    for read in latest.values():
         for value in _compared_with(read, attempt):
             yield edits.set(read.place, value)
-    for place in _distinct(read.place for read in reads):
+    for place in _distinct(read.place for read in latest.values()):
         if place.value is MISSING:
+            yield from (edits.give(place, value) for value in _sought_in(place, attempt))
             yield edits.supply(place)
             yield edits.give(place, {})
         elif edits.is_made_up(place):
             yield edits.give(place, _opposite_of(place.value))
-    if isinstance(last.served.content, list) and isinstance(last.value, dict):
-        yield edits.give(last, [])  # for `if not isinstance(body, list)`
-    if attempt.progress.has_effect and last.served.response.status != HTTPStatus.NO_CONTENT:
-        # A library may check the status.
-        yield from (edits.plus(last, "status", int(status)) for status in others)
+
+
+def _sought_in(place: Place, attempt: Attempt) -> list[str]:
+    """Return the argument that a tool may seek in a list, as in `project.get("title") == project_title`."""
+    if EACH not in place.path:
+        return []
+    given = leaves(dict(attempt.call.args))
+    words = set(words_of(f"{place.name} {singular(place.served.route.rpartition('/')[2])}"))
+    return [value for path, value in given if words.intersection(words_of(path))][:1]
 
 
 def _suspects(attempt: Attempt, reads: Sequence[Read]) -> list[Place]:
-    """Return the places that were read, the latest first, and then all others, since a copy is not watched."""
+    """Return the places that were read, the latest first, and then all others: a copy is not watched."""
     places = []
     for read in reversed(reads):
         places.append(read.place)

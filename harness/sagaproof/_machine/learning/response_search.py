@@ -18,7 +18,7 @@ _WITNESSES_MAX: Final = 4
 
 
 class _Step(NamedTuple):
-    """An attempt. If a guess has led to it, it counts only with more progress than there was `before_guess`."""
+    """An attempt. After a guess, it counts only with more progress than there was `before_guess`."""
 
     attempt: Attempt
     before_guess: Progress | None
@@ -40,6 +40,8 @@ class ResponseSearch:
     def improve(self, first: Attempt, *, may_guess: bool) -> Attempt:
         """Return the attempt under the lessons that get furthest, which apply from now on."""
         best = self._search(first, may_guess=may_guess)
+        if first.call.is_undone and not best.progress.works:
+            return first  # the rollback may have good reasons to escalate
         if best is first or self._breaks_others(first, best):
             return first
         self._attempts.fakes.lessons = best.lessons

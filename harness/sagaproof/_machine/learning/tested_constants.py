@@ -39,7 +39,7 @@ def read_line(line: Line) -> LineOfCode:
 
 
 def tested_constants(line: Line, module: Mapping[str, Any]) -> list[Any]:
-    """Return the constants that a line compares with, and the members of the tables and enums that it uses."""
+    """Return the constants that a line compares with, and the members of its tables and enums."""
     code = read_line(line)
     named = [module[name] for name in code.names if name in module and name not in code.constants]
     if code.compares:

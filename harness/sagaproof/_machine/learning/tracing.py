@@ -1,4 +1,4 @@
-"""See the exceptions of a tool, which it or its framework usually turns into a text, and the lines it runs."""
+"""See the lines that a tool runs, and its exceptions, which it or its framework turns into texts."""
 
 from __future__ import annotations
 

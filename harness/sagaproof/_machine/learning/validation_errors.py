@@ -37,7 +37,7 @@ def complaints_of(error: BaseException) -> list[Complaint]:
     """Return the entries of a `ValidationError`, or none for any other exception."""
     if not any(cls.__module__.startswith("pydantic") for cls in type(error).__mro__):
         return []
-    entries = getattr(error, "errors", list)()
+    entries: list[dict[str, Any]] = getattr(error, "errors", list)()
     return [
         Complaint(tuple(one["loc"]), one["type"], one["msg"], one.get("input", MISSING), one.get("ctx", {}))
         for one in entries
@@ -135,6 +135,10 @@ def _repaired_field(complaint: Complaint, place: Place, edits: Edits) -> Edits:
             return edits.supply(place)
     if complaint.kind == "too_short" or complaint.kind.endswith("min_items"):
         return edits.give(place, [{}])
+    return _with_stated_value(complaint, place, edits)
+
+
+def _with_stated_value(complaint: Complaint, place: Place, edits: Edits) -> Edits:
     values = [value for value in stated_values(_demand_of(complaint)) if value != place.value]
     if not values:
         return edits
@@ -158,5 +162,6 @@ def _demand_of(complaint: Complaint) -> str:
 def _closest(value: Any, choices: Sequence[Any]) -> Any:
     """Prefer the vendor's spelling of the fake's word, such as `canceled` or `ACTIVE`."""
     by_word = {str(choice).lower(): choice for choice in choices}
-    choice = next(map(by_word.get, get_close_matches(str(value).lower(), by_word, cutoff=0.8)), choices[0])
+    close = get_close_matches(str(value).lower(), by_word, cutoff=0.8)
+    choice = by_word[close[0]] if close else choices[0]
     return int(choice) if str(choice).isdecimal() and str(value) != choice else choice
