@@ -48,6 +48,10 @@ class RestDialect:
         fake.as_read = self.shaping.as_read
         self._document = None if service.openapi is None else document_at(service.openapi)
 
+    def __getstate__(self) -> dict[str, Any]:
+        """Leave out the ties to the runs of this process. The dispatcher of a worker sets its own."""
+        return {**vars(self), "world": None, "effects_of_run": tuple}
+
     def prefix_of(self, target: Target) -> str | None:
         """Return the path of the address to which a request goes, or None if it is for another service."""
         for address in self.service.addresses:
