@@ -150,3 +150,27 @@ def test_tool_without_a_verb_gets_the_action_that_writes():
         return "Unknown action"
 
     assert discovered(ticket_tool)[0] == {"ticket_tool": {"action": "open"}}
+
+
+def test_count_in_the_text_of_a_read_is_no_id():
+    def list_tickets():
+        tickets = send("GET", "/tickets")["items"]
+        return f"Tickets: {len(tickets)}. The first ticket is {tickets[0]['id']}"
+
+    def add_note(ticket_id: int):
+        return send("POST", "/notes", ticket=ticket_id)["id"]
+
+    assert discovered(list_tickets, add_note)[0] == {"add_note": {"ticket_id": 101}}
+
+
+def test_period_moves_to_the_future_in_its_form():
+    def list_visits():
+        return [{"start_at": "2025-03-04 09:00", "end_at": "2025-03-04 08:00"}]
+
+    def book_visit(start_at: str, end_at: str):
+        if not "2026-01-31" < start_at < end_at < "2027" or len(start_at + end_at) != 32:
+            return {"error": "That is not possible."}
+        return send("POST", "/visits", start=start_at, end=end_at)["id"]
+
+    args = discovered(list_visits, book_visit)[0]["book_visit"]
+    assert args == {"start_at": "2026-02-02 10:00", "end_at": "2026-02-02 11:00"}

@@ -92,7 +92,8 @@ def test_credential_in_a_route_is_in_no_lesson():
 
 
 @pytest.mark.parametrize("workers", [{"workers": 2}, {"executor": "concurrent.futures:ThreadPoolExecutor"}])
-def test_workers_have_the_lessons(workers, monkeypatch):
+def test_workers_have_the_lessons(workers, monkeypatch, request):
+    monkeypatch.syspath_prepend(request.config.rootpath)  # an executor's workers import the agent
     monkeypatch.setattr("sagaproof._machine.systematic_runs._FORK_RUNS_MIN", 1)
     monkeypatch.setattr("sagaproof._machine.systematic_runs._EXECUTOR_RUNS_MIN", 1)
 

@@ -16,7 +16,7 @@ from sagaproof._machine.arguments import Arguments, Signature
 from sagaproof._machine.known_values import VALUES_MAX, KnownValues, Label
 from sagaproof._machine.learning.argument_repairs import ArgumentRepairs
 from sagaproof._machine.learning.learner import Learner
-from sagaproof._machine.live_run import LiveRun
+from sagaproof._machine.live_run import LiveRun, MadeCall
 from sagaproof._machine.probes import Prober
 from sagaproof._machine.references import by_call_id
 from sagaproof._machine.routes import Offer, Routes
@@ -159,7 +159,7 @@ class _Discovery:
             for tool in sorted(self._open_signatures(), key=lambda name: self._is_write(name) is not False):
                 self._search.alone(tool, self._signatures([tool]).get(tool, {}))
                 if (made := self._search.succeeded.get(tool)) and not self._is_write(tool):
-                    self._known.add_result(tool, made.args, made.result)
+                    self._add_result(made)
             self._search.after_others(self._open_signatures())
             # A call with the right arguments may have unlocked more tools.
             if not self._survey() and not self._try_harder():
@@ -246,10 +246,13 @@ class _Discovery:
             if probed.made is not None:
                 self._search.succeeded.setdefault(tool, probed.made)
                 if not self._is_write(tool):
-                    self._known.add_result(tool, probed.made.args, probed.made.result)
+                    self._add_result(probed.made)
         if tool in self._prober.repair_responses():
             self._surveyed.discard((tool, offer))
             self._search.succeeded.pop(tool, None)
+
+    def _add_result(self, made: MadeCall) -> None:
+        self._known.add_result(made.tool, made.args, made.result, self._prober.ids_served.get(made.tool))
 
     def _find_unmodelled(self) -> None:
         """Call the tools that needed no probe. One that a dialect cannot serve would abort most examples."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from datetime import date
 from decimal import Decimal
 from functools import lru_cache
@@ -136,10 +136,18 @@ class KnownValues:
             for column, value in row.items():
                 self._rows.add(Label(column, table), _as_json(value))
 
-    def add_result(self, tool: str, args: Mapping[str, Any], result: Any) -> None:
-        """Add the result of a call. A value that only repeats an argument may name something missing."""
+    def add_result(
+        self, tool: str, args: Mapping[str, Any], result: Any, ids: Container[str] | None = None
+    ) -> None:
+        """Add the result of a call. A value that only repeats an argument may name something missing.
+
+        If the `ids` that the tool has received are known, no other number in a text is taken for one, as the
+        3 in "Found 3 tickets" would be.
+        """
         sent = {str(value) for value in args.values()}
         for scalar in scalars_of(result):
+            if ids is not None and "#" in scalar.path and str(scalar.value) not in ids:
+                continue
             if str(scalar.value) not in sent:
                 # A page of results has its rows under a key such as `items`, whatever they are.
                 context = "" if are_generic(nouns(scalar.context)) else scalar.context

@@ -12,6 +12,7 @@ from sagaproof._intercept.databases.system import Database
 from sagaproof._intercept.dispatcher import UndeclaredWrites
 from sagaproof._machine.learning.attempts import Call
 from sagaproof._machine.learning.learner import Learner
+from sagaproof._machine.learning.watched_json import root_of
 from sagaproof._machine.live_run import LiveRun, MadeCall
 from sagaproof._machine.routes import Handoff, Routes
 from sagaproof._machine.run_script import ScriptRuns
@@ -19,8 +20,9 @@ from sagaproof._machine.tool_effects import Activity, count_effects
 from sagaproof._model.event import Applied, ToolReturned
 from sagaproof._rest.shaping import Served
 from sagaproof._run.unmodelled import UnusableResponse
+from sagaproof._wire.normalize import leaves
 from sagaproof._wire.vendor import NotModelled
-from sagaproof._words import mentions_trouble
+from sagaproof._words import is_id, mentions_trouble
 from sagaproof.errors import LeakError, UsageError
 
 _CALLS_MAX: Final = 600
@@ -45,6 +47,7 @@ class Prober:
         routes: The offers to the model, and the ways between them.
         writers: The tools that sent a write, even one that changed nothing.
         proven: The tools that succeeded with an effect, or succeeded and are known to read.
+        ids_served: The ids in the responses of REST fakes to each tool that has got any.
         callers: The tools that made any call or sent any statement.
         errors: The tools that reach for a host or a route that the test lacks, with that error.
     """
@@ -58,6 +61,7 @@ class Prober:
         self._served: list[Served] = []
         self.writers: set[str] = set()
         self.proven: set[str] = set()
+        self.ids_served: dict[str, set[str]] = {}
         self.callers: set[str] = set()
         self.errors: dict[str, UsageError] = {}
         self._trials = trials
@@ -156,12 +160,15 @@ class Prober:
         )
         probed = Probed(made, activity, "" if made is not None else next(results, ""))
         must_write = bool(self._is_write(tool))
-        self._tell_learner(Call(tool, args, earlier, must_write), probed, self._served[served:])
+        self._note_outcome(Call(tool, args, earlier, must_write), probed, self._served[served:])
         if made is not None and activity.has_effect and run.has_give_up:
             self._learner.note_step(Call(tool, args, earlier))
         return probed
 
-    def _tell_learner(self, call: Call, probed: Probed, served: Sequence[Served]) -> None:
+    def _note_outcome(self, call: Call, probed: Probed, served: Sequence[Served]) -> None:
+        for one in served:
+            ids = (value for path, value in leaves(root_of(one).value) if is_id(path))
+            self.ids_served.setdefault(call.tool, set()).update(ids)
         said = probed.error if probed.made is None else str(probed.made.result)
         works = probed.made is not None and (probed.activity.has_effect or not call.must_write)
         if works and (probed.activity.has_effect or self._is_write(call.tool) is False):

@@ -55,16 +55,18 @@ class ArgumentRepairs:
         omitted = [slot for slot in slots if slot.value is MISSING]
         given = [slot for slot in slots if slot.value is not MISSING and not _has_slots(slot)]
         named = [slot for slot in omitted if _names(complaint, slot.name)]
-        blamed = [slot for slot in given if _blame(slot, attempt, complaint)]
-        blamed.sort(key=lambda slot: -_blame(slot, attempt, complaint))
+        blamed = [slot for slot in given if _blame(slot, complaint)]
+        blamed.sort(key=lambda slot: -_blame(slot, complaint))
         others = sorted((slot for slot in given if slot not in blamed), key=lambda slot: is_id(slot.name))
 
         yield _with(args, self._first_values(named))
         times = [slot for slot in given if _takes_time(slot)]
-        yield from _with_missed_key(args, slots, attempt)
+        yield from _with_other_structure(args, slots, attempt)
         yield from self._each(args, blamed, lambda slot: _stated(complaint, slot))
         yield _with(args, _first_of(times, lambda slot: _times(complaint, slot)))
         yield _with(args, _first_of(given, lambda slot: _times(self._about(slot), slot)))
+        # A time from a response may have the right form, but be in the past.
+        yield _with(args, _first_of(times, lambda slot: _times(slot.value, slot)))
         yield from self._each(args, blamed, lambda slot: _stated(self._about(slot), slot))
         yield from self._each(args, [*blamed, *others], lambda slot: _tested(attempt, slot))
         yield from self._each(args, blamed or others, lambda slot: _looked_at(attempt, slot))
@@ -151,11 +153,9 @@ def _has_slots(slot: _Slot) -> bool:
     return isinstance(slot.value, dict | list) and bool(slot.value)
 
 
-def _blame(slot: _Slot, attempt: Attempt, complaint: str) -> int:
-    """Return how many signs point at an argument. The items of a plain `list` may have any type."""
-    is_type_error = attempt.error is not None and isinstance(attempt.error.error, TypeError | AttributeError)
-    is_untyped = slot.schema.type is None and slot.path[-1] == 0
-    return _quotes(complaint, slot.value) + _names(complaint, slot.name) + (is_type_error and is_untyped)
+def _blame(slot: _Slot, complaint: str) -> int:
+    """Return how many signs point at an argument."""
+    return _quotes(complaint, slot.value) + _names(complaint, slot.name)
 
 
 def _names(text: str, name: str) -> bool:
@@ -185,16 +185,18 @@ def _stated(text: str, slot: _Slot) -> list[Any]:
     return [value for value in values if value != slot.name]
 
 
-def _with_missed_key(
+def _with_other_structure(
     args: Mapping[str, Any], slots: Sequence[_Slot], attempt: Attempt
 ) -> Iterator[dict[str, Any]]:
-    """Add the key of a `KeyError` to an object whose schema does not list its fields."""
+    """Follow an exception about what the schema leaves open: the items of a `list`, the keys of a `dict`."""
     error = None if attempt.error is None else attempt.error.error
-    if not isinstance(error, KeyError) or not error.args or not isinstance(key := error.args[0], str):
-        return
+    key = error.args[0] if isinstance(error, KeyError) and error.args else None
     for slot in slots:
-        if isinstance(slot.value, dict) and key not in slot.value and not slot.schema.has_properties:
-            yield _with(args, [(slot, {**slot.value, key: value_for(key)})])
+        if isinstance(slot.value, dict):
+            if isinstance(key, str) and key not in slot.value and not slot.schema.has_properties:
+                yield _with(args, [(slot, {**slot.value, key: value_for(key)})])
+        elif isinstance(error, TypeError | AttributeError) and slot.schema.type is None:
+            yield _with(args, [(slot, _SOMEONE)])
 
 
 def _tested(attempt: Attempt, slot: _Slot) -> list[Any]:

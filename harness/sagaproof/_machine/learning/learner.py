@@ -122,7 +122,7 @@ class Learner:
 
     def _search_arguments(self, first: Attempt, repairs: ArgumentRepairs) -> Attempt:
         """Go on from each call that fails in a new way, and back to an earlier one at a dead end."""
-        best, tried, seen = first, [first.call.args], {_course_of(first)}
+        best, tried, seen = first, [first.call.args], _signs_of(first)
         stack = [(first, repairs.of(first))]
         while stack and not best.progress.works and len(tried) <= _ARGUMENT_TRIES:
             earlier, proposals = stack[-1]
@@ -134,9 +134,9 @@ class Learner:
                 continue
             tried.append(args)
             attempt = self._attempts.make(first.call._replace(args=args), self.fakes.lessons)
-            if _course_of(attempt) in seen or attempt.progress < earlier.progress:
+            if _signs_of(attempt) <= seen or attempt.progress < earlier.progress:
                 continue
-            seen.add(_course_of(attempt))
+            seen |= _signs_of(attempt)
             if not attempt.progress.works and self._has_runs_left(first.call.tool):
                 attempt = self._responses.improve(attempt, may_guess=False)
             self._keep_if_furthest(attempt)
@@ -157,9 +157,13 @@ def _stops_sooner(attempt: Attempt, earlier: Attempt) -> bool:
     return 2 + len(attempt.lines) < len(earlier.lines)  # the lines of two handlers may differ
 
 
-def _course_of(attempt: Attempt) -> Hashable:
-    said = _without_values(complaint_of(attempt), attempt.call.args)
-    return attempt.progress, frozenset(attempt.lines), said
+def _signs_of(attempt: Attempt) -> set[Hashable]:
+    """Return what may show that a call has failed in a new way: its progress, its lines and its words."""
+    words = re.findall(r"[^\W\d]+", complaint_of(attempt))
+    own_words = re.findall(r"[^\W\d]+", " ".join(value for _, value in leaves(attempt.call.args)))
+    # An error that lists the missing arguments only gets shorter.
+    others = frozenset(words) - frozenset(own_words)
+    return {attempt.progress, *attempt.lines, *others, len(others)}
 
 
 def _without_values(text: str, args: Mapping[str, Any]) -> str:

@@ -23,6 +23,7 @@ from sagaproof._rest.lessons import EACH, MISSING
 from sagaproof._rest.objects import CREATED_AT
 from sagaproof._wire.normalize import leaves
 from sagaproof._words import singular, words_of
+from sagaproof.saga.redaction import is_secret
 
 _MISSING_ARGUMENTS: Final = re.compile(r"missing \d+ required (?:positional|keyword-only) arguments?: (.*)")
 _UNEXPECTED_ARGUMENT: Final = re.compile(
@@ -105,7 +106,7 @@ def _sought_in(place: Place, attempt: Attempt) -> list[str]:
         return []
     given = leaves(dict(attempt.call.args))
     words = set(words_of(f"{place.name} {singular(place.served.route.rpartition('/')[2])}"))
-    return [value for path, value in given if words.intersection(words_of(path))][:1]
+    return [value for path, value in given if words.intersection(words_of(path)) and not is_secret(path)][:1]
 
 
 def _suspects(attempt: Attempt, reads: Sequence[Read]) -> list[Place]:

@@ -121,9 +121,13 @@ def _is_setback(attempt: Attempt, earlier: Attempt, *, is_guess: bool) -> bool:
         return attempt.is_looping  # or else it has got as far as a host that the test has to declare
     if attempt.is_looping or attempt.progress < earlier.progress:
         return True
-    if is_guess or attempt.progress > earlier.progress or attempt.error is None or earlier.error is None:
+    if attempt.progress > earlier.progress or attempt.error is None:
         return False
-    return attempt.error.lines_before < earlier.error.lines_before
+    if is_guess:
+        # A new field may need a repair of its own. A value that is taken back only undoes an earlier repair.
+        only_adds = all(one in attempt.lessons[name] for name, own in earlier.lessons.items() for one in own)
+        return not only_adds and attempt.lines.keys() <= earlier.lines.keys()
+    return earlier.error is not None and attempt.error.lines_before < earlier.error.lines_before
 
 
 def _rank(attempt: Attempt) -> tuple[Progress, bool, int]:
