@@ -17,6 +17,7 @@ from sagaproof._model.event import ToolReturned
 from sagaproof._model.plan import Plan
 from sagaproof._search.parallel.executor import Run
 from sagaproof.errors import UsageError
+from sagaproof.machine import recorded
 
 CREATE = Script("create", (ToolCall("create_ticket", {"subject": "Help"}, "c1"),))
 SOURCE_LINE = r"at \S+\.py:\d+"
@@ -53,7 +54,7 @@ def test_machine_learns_the_same_each_time():
     assert discovered(create_ticket, create_note) == discovered(create_ticket, create_note)
 
 
-def test_kept_test_has_its_lessons_and_needs_no_discovery(monkeypatch):
+def test_kept_test_fails_with_its_own_lessons(monkeypatch):
     module = ModuleType("learning_agent")
     module.Machine = machine_of(create_ticket, create_note, __module__=module.__name__)
     monkeypatch.setitem(sys.modules, module.__name__, module)
@@ -61,7 +62,7 @@ def test_kept_test_has_its_lessons_and_needs_no_discovery(monkeypatch):
     assert_message(kept["program"], "learned=learned", "permalink")
     assert "/notes" not in kept["program"]
 
-    monkeypatch.setattr(module.Machine, "_discover", None)
+    monkeypatch.setattr(module.Machine, "_discover", lambda _trials: None)
     namespace = {}
     exec(kept["program"], namespace)
     with pytest.raises(Found, match="duplicate-write"):
@@ -212,3 +213,24 @@ def test_response_to_an_undo_is_learned():
     )
     assert not problems_of(result)
     assert_any_message(notes_of(result), "DELETE /tickets/{id}")
+    result.machine.replay(Script("undone", (ToolCall("create_ticket", {}, "c1"),), give_up_after=1))
+
+
+def test_later_call_of_a_recorded_run_is_learned():
+    def open_case(subject: str):
+        return {"case": f"CASE-{send('POST', '/cases', subject=subject)['id']}"}
+
+    def close_case(case: str):
+        return send("PATCH", f"/cases/{case.split('-')[1]}", phase="closed")["closed_by"]
+
+    calls = [
+        {"tool": "open_case", "args": {"subject": "Help"}, "call_id": "c1"},
+        {"tool": "close_case", "args": {"case": {"$answer": "c1", "field": "case"}}, "call_id": "c2"},
+    ]
+    _, lessons = discovered(open_case, close_case, scripts=[recorded(calls)])
+    assert [(lesson.route, lesson.path) for lesson in lessons] == [("PATCH /cases/{id}", ("closed_by",))]
+
+
+def test_measuring_coverage_changes_no_lesson():
+    options = {"level": "basic", "coverage": True}
+    assert discovered(create_ticket, options=options) == discovered(create_ticket)

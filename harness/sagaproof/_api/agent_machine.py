@@ -394,11 +394,12 @@ def _require_clean(machine: type, trials: ScriptRuns, trial: ScriptRun) -> None:
 def _needs_lessons(trials: ScriptRuns, script: Script, plan: Plan) -> bool:
     """Return whether a tool may fail on a response: the test has no lessons, or the code has changed."""
     try:
-        fault_free = trials.of(script, plan).history.twin
+        trial = trials.of(script, plan)
     except (UnusableResponse, NotInjected, MissingField):
         return True
-    # A tool that fails on a read never gets to its write, and the replay would pass for that reason.
-    return fault_free is not None and any(one.outcome != "ok" for one in fault_free.of(ToolReturned))
+    # A tool that fails on a read never gets to its write, and an undo that does so looks like a bug.
+    fault_free = trial.history.twin or trial.history
+    return bool(trial.problems) or any(one.outcome != "ok" for one in fault_free.of(ToolReturned))
 
 
 def _has_operations(plan: Plan, trial: ScriptRun) -> bool:

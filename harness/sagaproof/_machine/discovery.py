@@ -1,7 +1,8 @@
 """Discover the vocabulary of a machine, with fault-free probe runs that are the same in each session.
 
 Each tool is called once, which shows the handoffs, the tools behind them and the results of reads. Then the
-arguments are searched for with which the write tools have an effect.
+arguments are searched for with which the write tools have an effect. Calls that fail are followed up in
+`learning/`.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from sagaproof._machine.argument_search import ArgumentSearch, first_arguments
 from sagaproof._machine.arguments import Arguments, Signature
 from sagaproof._machine.known_values import VALUES_MAX, KnownValues, Label
 from sagaproof._machine.learning.argument_repairs import ArgumentRepairs
+from sagaproof._machine.learning.known_scripts import learn_from_script
 from sagaproof._machine.learning.learner import Learner
 from sagaproof._machine.live_run import LiveRun, MadeCall
 from sagaproof._machine.probes import Prober
@@ -29,7 +31,6 @@ from sagaproof._model.event import Wrote
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.script import Script
-from sagaproof._rest.fake import RestFake
 from sagaproof._rest.objects import example_rows
 from sagaproof._run.stale_conversation import StaleConversation
 from sagaproof._run.unmodelled import UnusableResponse
@@ -92,7 +93,7 @@ class _Discovery:
         self._update_declared()
         for event in history.of(Wrote):
             self._known.add_write(event)
-        has_rest = any(isinstance(one, RestFake) for one in self._trials.runner.world.state.systems.values())
+        has_rest = bool(self._learner.fakes)
         if has_rest:
             self._known.add_rows("", example_rows())
         writes = self._concurrent_writes(history)
@@ -108,6 +109,8 @@ class _Discovery:
             self._probe()
         if has_rest or any(operation.vendor for operation in history.operations.values()):
             self._find_unmodelled()
+        if has_rest:
+            self._learn_remaining_responses()
         self._reject_wrong_names()
         signatures = self._signatures(filter(self._is_reachable, self._names()))
         errors = {**self._unsupported, **self._prober.errors}
@@ -267,9 +270,15 @@ class _Discovery:
         for tool, error in prober.errors.items():
             if isinstance(error, NotModelled):
                 self._prober.errors[tool] = error
-        if self._learner.fakes:
-            self._try_harder()
-            self._learner.repair_rollbacks()
+
+    def _learn_remaining_responses(self) -> None:
+        """Learn from what the search for arguments has left out: scripts, their tools, and rollbacks."""
+        prober = Prober(self._trials, self._routes, self._learner, self._is_write)
+        for script in self._scripts:
+            learn_from_script(prober, script)
+        self._prober.proven |= prober.proven
+        self._try_harder()
+        self._learner.repair_rollbacks()
 
     def _find_turn_limit(self) -> None:
         """Repeat a call until the agent stops asking the model, which most do after a number of turns."""

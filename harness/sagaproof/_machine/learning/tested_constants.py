@@ -45,12 +45,12 @@ def tested_constants(line: Line, module: Mapping[str, Any]) -> list[Any]:
     if code.compares:
         values = [*code.constants, *named]
     else:
-        values = [one for one in named if type(one) is dict or isinstance(one, EnumType)]
+        values = [one for one in named if type(one) is dict or issubclass(type(one), EnumType)]
     return [one for value in values for one in _members(value) if _is_plain(one)]
 
 
 def _members(value: Any) -> Iterator[Any]:
-    if isinstance(value, EnumType):
+    if issubclass(type(value), EnumType):  # `isinstance` would wake a lazy proxy
         members: Mapping[str, Any] = value.__members__
         yield from (member.value for member in members.values())
     elif type(value) in {set, frozenset}:
