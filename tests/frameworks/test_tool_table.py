@@ -111,7 +111,10 @@ def rename_and_be_vague() -> str:
 
 
 def create_and_read_more() -> str:
-    return send("POST", "/leads", email="kim@acme.test")["payload"]
+    lead = send("POST", "/leads", email="kim@acme.test")["id"]
+    if not lead.startswith("00Q"):  # nothing in this error says which id would do
+        raise ToolError("that is no lead")
+    return lead
 
 
 def server_of(*tools, **hints):

@@ -134,7 +134,7 @@ class _Discovery:
             is_restricted=bool(self._listed),
             unmodelled=tuple(name for name in self._names() if isinstance(errors.get(name), NotModelled)),
             excluded_writes=tuple(name for name in self._names() if name in errors and self._why_write(name)),
-            exceptions={name: text for name in self._names() if (text := self._learner.exception_of(name))},
+            exceptions={name: shown for name in self._names() if (shown := self._learner.exception_of(name))},
             has_effect=bool(self._deferred) or any(calls.writes for calls in self._search.working.values()),
         )
 

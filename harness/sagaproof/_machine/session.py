@@ -17,7 +17,7 @@ from sagaproof._machine.run_script import Kind, ScriptRun, ScriptRuns, can_be_ju
 from sagaproof._machine.shrinking import run_if_possible, shrunk
 from sagaproof._machine.statistics import Tables, ToolCount
 from sagaproof._machine.systematic_runs import SystematicRuns
-from sagaproof._machine.untested_tools import exception_of, untested_tools
+from sagaproof._machine.untested_tools import untested_tools, with_exception
 from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._model.history import History
 from sagaproof._model.notice import Notice, note
@@ -341,7 +341,7 @@ class Session:
     def unmodelled_gaps(self) -> Iterator[tuple[str, str]]:
         """Yield the text and the name of a gap for each request that a dialect does not model."""
         for tool in self.vocabulary.unmodelled:
-            why = self.vocabulary.excluded[tool].removesuffix(".") + exception_of(tool, self.vocabulary)
+            why = with_exception(self.vocabulary.excluded[tool], tool, self.vocabulary)
             yield f"the tool {tool} was left out: {why}", f"the tool {tool}"
         for tool, error in self.unmodelled.by_tool.items():
             yield f"the tool {tool} was not judged in some runs: {error}", f"the tool {tool}"

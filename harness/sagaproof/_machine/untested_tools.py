@@ -21,18 +21,17 @@ def untested_tools(vocabulary: Vocabulary, tables: Tables, declared: Iterable[An
     if not vocabulary.is_restricted:
         names += [tool.name for tool in declared if hasattr(tool, "name")]
     gaps = {name: text for name in dict.fromkeys(names) if (text := _gap(name, vocabulary, tables))}
-    for name in gaps:
-        gaps[name] += exception_of(name, vocabulary)
+    gaps = {name: with_exception(gap, name, vocabulary) for name, gap in gaps.items()}
     for name in gaps.keys() & tables.assumed_routes.keys():
         route = tables.assumed_routes[name]
         gaps[name] += f". It stopped after {route}, whose response may need respond= or openapi= of rest()"
     return gaps
 
 
-def exception_of(tool: str, vocabulary: Vocabulary) -> str:
-    """Return a sentence to append to the gap of a tool, whose own words may hide what went wrong."""
-    exception = vocabulary.exceptions.get(tool)
-    return "" if exception is None else f". It raised {exception}"
+def with_exception(gap: str, tool: str, vocabulary: Vocabulary) -> str:
+    """Add the exception of a tool to its gap, unless the tool's own words have shown it."""
+    text, place = vocabulary.exceptions.get(tool, ("", ""))
+    return gap if text in gap else f"{gap.removesuffix('.')}. It raised {text} at {place}"
 
 
 def why_no_effect(vocabulary: Vocabulary, tables: Tables) -> str:

@@ -54,5 +54,5 @@ class Vocabulary:
     is_restricted: bool
     unmodelled: tuple[str, ...] = ()
     excluded_writes: tuple[str, ...] = ()
-    exceptions: Mapping[str, str] = field(default_factory=dict)
+    exceptions: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     has_effect: bool = False

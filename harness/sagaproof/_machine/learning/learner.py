@@ -97,13 +97,13 @@ class Learner:
         kept = first.call.args if first.call.earlier else {}
         return {name: value for name, value in best.call.args.items() if kept.get(name, MISSING) != value}
 
-    def exception_of(self, tool: str) -> str:
-        """Return the exception behind the failure of a tool, with its place, or an empty string."""
+    def exception_of(self, tool: str) -> tuple[str, str] | None:
+        """Return the text and the place of the exception behind the failure of a tool, if there is one."""
         attempt = self._furthest.get(tool)
         if attempt is None or attempt.error is None:
-            return ""
+            return None
         code, line = attempt.error.line
-        return f"{attempt.error.text:.{_TEXT_MAX}} at {code.co_filename}:{line}"
+        return attempt.error.text[:_TEXT_MAX], f"{code.co_filename}:{line}"
 
     def _has_runs_left(self, tool: str) -> bool:
         return self._attempts.counts[tool] < _RUNS_PER_TOOL
