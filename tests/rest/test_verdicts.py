@@ -6,9 +6,9 @@ import httpx
 import pytest
 from tests.campaigns import attempt, error_of, explored, problems
 from tests.messages import assert_message
-from tests.rest.support import URL, send
+from tests.rest.support import URL, document, returning, send, with_fields
 
-from sagaproof import explore, rest
+from sagaproof import explore, rest, write
 
 SYSTEMS = [rest(URL)]
 OPTIONS = {"systems": SYSTEMS, "level": "basic", "families": ["rejection"]}
@@ -116,3 +116,23 @@ def test_workers_give_the_same_verdict():
     alone, shared = (explored(explore(systems=SYSTEMS, level="standard", workers=n)(test)) for n in (1, 2))
     assert (shared.runs, problems(shared)) == (alone.runs, problems(alone))
     assert problems(alone)
+
+
+@pytest.mark.parametrize("options", [{"workers": 2}, {"crash": "real"}], ids=["workers", "real crashes"])
+def test_a_document_and_declarations_reach_other_processes(tmp_path, options):
+    order = with_fields(sid={"type": "string", "pattern": "^OR[0-9]{12}$"})
+    path = document(tmp_path, {"/orders": {"post": returning(order)}, "/orders/{Sid}": {"delete": {}}})
+    shop = rest(URL, openapi=path, writes=[write("POST /orders", undo="POST /write-offs")])
+
+    def test():
+        made = send("POST", "/orders")["sid"]
+        try:
+            send("POST", "/entries", note="booked")
+        except httpx.HTTPError:
+            send("POST", "/write-offs", order=made)
+            raise
+
+    usual = {"systems": [shop], "level": "standard", "faults": 1, "recover": lambda: "compensated"}
+    alone, shared = (explored(explore(**usual, **more)(test)) for more in ({}, options))
+    assert (shared.runs, problems(shared)) == (alone.runs, problems(alone))
+    assert any("crash" in str(finding.plan) for finding in shared.findings)

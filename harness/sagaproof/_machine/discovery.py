@@ -1,7 +1,8 @@
 """Discover the vocabulary of a machine, with fault-free probe runs that are the same in each session.
 
 Each tool is called once, which shows the handoffs, the tools behind them and the results of reads. Then the
-arguments are searched for with which the write tools have an effect.
+arguments are searched for with which the write tools have an effect. Calls that fail are followed up in
+`learning/`.
 """
 
 from __future__ import annotations
@@ -14,10 +15,13 @@ from sagaproof._drivers.frameworks.messages import GIVE_UP
 from sagaproof._machine.argument_search import ArgumentSearch, first_arguments
 from sagaproof._machine.arguments import Arguments, Signature
 from sagaproof._machine.known_values import VALUES_MAX, KnownValues, Label
-from sagaproof._machine.live_run import LiveRun
+from sagaproof._machine.learning.argument_repairs import ArgumentRepairs
+from sagaproof._machine.learning.known_scripts import learn_from_script
+from sagaproof._machine.learning.learner import Learner
+from sagaproof._machine.live_run import LiveRun, MadeCall
 from sagaproof._machine.probes import Prober
 from sagaproof._machine.references import by_call_id
-from sagaproof._machine.routes import Offer
+from sagaproof._machine.routes import Offer, Routes
 from sagaproof._machine.run_script import ScriptRuns
 from sagaproof._machine.schemas import ArgumentSchema, CannotGenerate, schema_of
 from sagaproof._machine.tool_effects import count_calls, count_effects, is_declared_write
@@ -27,12 +31,12 @@ from sagaproof._model.event import Wrote
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.script import Script
-from sagaproof._rest.fake import RestFake
 from sagaproof._rest.objects import example_rows
 from sagaproof._run.stale_conversation import StaleConversation
+from sagaproof._run.unmodelled import UnusableResponse
 from sagaproof._wire.vendor import NotModelled
 from sagaproof._words import is_named_write, may_be_handoff
-from sagaproof.errors import UsageError, suggest
+from sagaproof.errors import LeakError, UsageError, suggest
 
 _JSON_TYPES: Final = {str: "string", int: "integer", bool: "boolean"}
 _OFFERS_MAX: Final = 32
@@ -68,8 +72,10 @@ class _Discovery:
         self._plays_model = bool(getattr(trials.subject.driver, "plays_model", False))
         self._known = KnownValues()
         self._arguments = Arguments(listed, scripts, self._known)
-        self._prober = Prober(trials)
-        self._routes = self._prober.routes
+        self._routes = Routes()
+        self._learner = Learner(trials, self._routes)
+        self._prober = Prober(trials, self._routes, self._learner, self._is_write)
+        self._tried_harder: set[str] = set()
         self._search = ArgumentSearch(self._prober, self._is_write)
         self._declared: dict[str, Any] = {}
         self._unsupported: dict[str, UsageError] = {}
@@ -79,7 +85,7 @@ class _Discovery:
         self._usual_effects = 0
 
     def vocabulary(self) -> Vocabulary:
-        history = self._trials.fault_free(Script("nothing"))
+        history = self._run_without_calls()
         self._usual_effects = count_effects(history)
         # A forced tool runs even without a script, and its calls are not the application's own.
         if self._plays_model and not getattr(self._trials.subject.driver, "forces_tool", False):
@@ -87,7 +93,7 @@ class _Discovery:
         self._update_declared()
         for event in history.of(Wrote):
             self._known.add_write(event)
-        has_rest = any(isinstance(one, RestFake) for one in self._trials.runner.world.state.systems.values())
+        has_rest = bool(self._learner.fakes)
         if has_rest:
             self._known.add_rows("", example_rows())
         writes = self._concurrent_writes(history)
@@ -103,6 +109,8 @@ class _Discovery:
             self._probe()
         if has_rest or any(operation.vendor for operation in history.operations.values()):
             self._find_unmodelled()
+        if has_rest:
+            self._learn_remaining_responses()
         self._reject_wrong_names()
         signatures = self._signatures(filter(self._is_reachable, self._names()))
         errors = {**self._unsupported, **self._prober.errors}
@@ -126,10 +134,24 @@ class _Discovery:
             is_restricted=bool(self._listed),
             unmodelled=tuple(name for name in self._names() if isinstance(errors.get(name), NotModelled)),
             excluded_writes=tuple(name for name in self._names() if name in errors and self._why_write(name)),
+            exceptions={name: shown for name in self._names() if (shown := self._learner.exception_of(name))},
             has_effect=bool(self._deferred) or any(calls.writes for calls in self._search.working.values()),
         )
 
     # Probe runs
+
+    def _run_without_calls(self) -> History:
+        """The agent may fail before its first turn, as a server does that asks for its own account."""
+        script = Script("nothing")
+        try:
+            history = self._trials.fault_free(script)
+        except UsageError as error:
+            if isinstance(error, LeakError | StaleConversation) or not self._learner.repair_start():
+                raise
+        else:
+            if not history.ending.errors or not self._learner.repair_start():
+                return history
+        return self._trials.fault_free(script)
 
     def _probe(self) -> None:
         self._begin()
@@ -140,10 +162,37 @@ class _Discovery:
             for tool in sorted(self._open_signatures(), key=lambda name: self._is_write(name) is not False):
                 self._search.alone(tool, self._signatures([tool]).get(tool, {}))
                 if (made := self._search.succeeded.get(tool)) and not self._is_write(tool):
-                    self._known.add_result(tool, made.args, made.result)
+                    self._add_result(made)
             self._search.after_others(self._open_signatures())
-            if not self._survey():  # or else a call with the right arguments has unlocked more tools
+            # A call with the right arguments may have unlocked more tools.
+            if not self._survey() and not self._try_harder():
                 return
+
+    def _try_harder(self) -> bool:
+        """Follow the errors of each tool that has not worked yet. Return whether any now gets further."""
+        is_further = False
+        for tool in self._learner.failing_tools():
+            if tool in self._tried_harder or not self._may_improve(tool):
+                continue
+            self._tried_harder.add(tool)
+            fixed = {*self._listed.get(tool, ()), *self._arguments.seen.get(tool, ())}
+            repairs = ArgumentRepairs(tool, self._declared.get(tool), fixed, self._arguments.plausible)
+            is_write = self._is_write(tool)
+            # A tool such as `manage_users` may write with other arguments than those that have succeeded.
+            must_write = tool in self._search.succeeded if is_write is None else is_write
+            args = self._learner.try_harder(tool, repairs, must_write=must_write)
+            if args is not None:
+                is_further = True
+                self._arguments.learn_values(tool, args)
+                self._prober.forget_unusable_response(tool)
+                self._search.forget(tool)
+        return is_further
+
+    def _may_improve(self, tool: str) -> bool:
+        is_explained = tool in self._routes.handoffs or tool in self._deferred
+        if is_explained or tool in self._prober.proven or tool not in self._names():
+            return False
+        return isinstance(self._prober.errors.get(tool), UnusableResponse | None)
 
     def _begin(self) -> None:
         """Find the first offer and the stages of a pipeline, and read the rows that the set-up leaves."""
@@ -200,19 +249,36 @@ class _Discovery:
             if probed.made is not None:
                 self._search.succeeded.setdefault(tool, probed.made)
                 if not self._is_write(tool):
-                    self._known.add_result(tool, probed.made.args, probed.made.result)
+                    self._add_result(probed.made)
+        if tool in self._prober.repair_responses():
+            self._surveyed.discard((tool, offer))
+            self._search.succeeded.pop(tool, None)
+
+    def _add_result(self, made: MadeCall) -> None:
+        self._known.add_result(made.tool, made.args, made.result, self._prober.ids_served.get(made.tool))
 
     def _find_unmodelled(self) -> None:
         """Call the tools that needed no probe. One that a dialect cannot serve would abort most examples."""
-        prober = Prober(self._trials)
-        prober.routes = self._routes
+        prober = Prober(self._trials, self._routes, self._learner, self._is_write)
         for tool, signature in self._signatures(self._names()).items():
-            if not self._prober.has_called(tool):
+            while not self._prober.has_called(tool):
                 with prober.run() as run:
                     prober.call(run, tool, first_arguments(signature))
+                if tool not in prober.repair_responses():
+                    break
+        self._prober.proven |= prober.proven
         for tool, error in prober.errors.items():
             if isinstance(error, NotModelled):
                 self._prober.errors[tool] = error
+
+    def _learn_remaining_responses(self) -> None:
+        """Learn from what the search for arguments has left out: scripts, their tools, and rollbacks."""
+        prober = Prober(self._trials, self._routes, self._learner, self._is_write)
+        for script in self._scripts:
+            learn_from_script(prober, script)
+        self._prober.proven |= prober.proven
+        self._try_harder()
+        self._learner.repair_rollbacks()
 
     def _find_turn_limit(self) -> None:
         """Repeat a call until the agent stops asking the model, which most do after a number of turns."""

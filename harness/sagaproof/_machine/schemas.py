@@ -3,22 +3,18 @@
 from __future__ import annotations
 
 import re
-import sys
-import warnings
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, nullcontext
+from collections.abc import Mapping
 from typing import Any, Final
 
-from hypothesis import HealthCheck, Phase, find, settings
 from hypothesis.errors import NoSuchExample, Unsatisfiable
 from hypothesis.strategies import SearchStrategy, uuids
 
+from sagaproof._simple_values import simplest
 from sagaproof.errors import UsageError
 
 _ANNOTATIONS: Final = frozenset({"title", "description", "default", "examples", "example", "deprecated"})
 _SCALARS: Final = ("string", "integer", "number", "boolean")
 _DEFINITIONS: Final = ("$defs", "definitions")
-_TRIES: Final = 200
 _FORMATS: Final = {"uuid": uuids().map(str)}
 _QUOTED: Final = re.compile(r"""(?<!\w)(["'`])([^"'`\n]{1,40})\1(?!\w)""")
 _LISTED: Final = re.compile(
@@ -83,6 +79,11 @@ class ArgumentSchema:
         required = self._inner.get("required", ())
         return {name: ArgumentSchema(properties.get(name), self._tool_schema) for name in required}
 
+    def properties(self) -> dict[str, ArgumentSchema]:
+        """Return the schemas of all fields of an object, also the optional ones."""
+        properties = self._inner.get("properties", {})
+        return {name: ArgumentSchema(schema, self._tool_schema) for name, schema in properties.items()}
+
     def accepts(self, value: Any) -> bool:
         """Return whether a value is valid. Remote references are never fetched."""
         from jsonschema import Draft202012Validator as Validator  # noqa: PLC0415  # slow to import
@@ -100,21 +101,13 @@ class ArgumentSchema:
         """Return a strategy for valid values, and a simple one. Raises `CannotGenerate` if there is none."""
         from hypothesis_jsonschema import from_schema  # noqa: PLC0415  # slow to import
 
-        how = settings(
-            max_examples=_TRIES,
-            database=None,
-            derandomize=True,
-            phases=(Phase.generate, Phase.shrink),
-            suppress_health_check=list(HealthCheck),
-        )
         try:
             strategy = from_schema(_for_generator(self._whole), custom_formats=_FORMATS, allow_x00=False)
             strategy = strategy.filter(self.accepts)
-            with _outside_of_the_test():
-                try:
-                    return strategy, find(strategy, bool, settings=how)
-                except NoSuchExample:  # all valid values are empty
-                    return strategy, find(strategy, lambda _: True, settings=how)
+            try:
+                return strategy, simplest(strategy, bool)
+            except NoSuchExample:  # all valid values are empty
+                return strategy, simplest(strategy, lambda _: True)
         except Exception as error:
             is_empty = isinstance(error, NoSuchExample | Unsatisfiable)
             why = "no valid value was found" if is_empty else str(error).partition("\n")[0][:200]
@@ -123,19 +116,6 @@ class ArgumentSchema:
                 advice="Recursive and remote references are not supported. List values on the machine: "
                 f"tools = {{{tool!r}: {{{argument!r}: [...]}}, ...}}.",
             ) from error
-
-
-@contextmanager
-def _outside_of_the_test() -> Iterator[None]:
-    """Keep Hypothesis from taking a `find` for the user's test.
-
-    It would have pytest format a traceback for each value that it finds, which takes longer than the search,
-    and warn that the seed does not apply. A release without that private variable only costs this time.
-    """
-    item: Any = getattr(sys.modules.get("hypothesis.internal.escalation"), "current_pytest_item", None)
-    with item.with_value(None) if hasattr(item, "with_value") else nullcontext(), warnings.catch_warnings():
-        warnings.filterwarnings("ignore", "The --hypothesis-seed")
-        yield
 
 
 def _unwrapped(schema: Mapping[str, Any], tool_schema: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -14,7 +14,7 @@ from sagaproof._rest.fake import OWN_FIELDS, RestFake
 from sagaproof._rest.guesses import Guesses
 from sagaproof._rest.keys import Keys
 from sagaproof._rest.meaning import Meanings
-from sagaproof._rest.objects import seed_id_of
+from sagaproof._rest.objects import IdForm, seed_id_of
 from sagaproof._rest.openapi import Match, document_at
 from sagaproof._rest.orders import Act, Order
 from sagaproof._rest.routes import Kind, Route, collection_of
@@ -63,6 +63,10 @@ class RestDialect:
         """Return the full names of the declared writes, except alerts."""
         return [f"{self.fake.name}.{name}" for name, write in self._writes.items() if not write.alert]
 
+    def __getstate__(self) -> dict[str, Any]:
+        """Leave out the ties to the runs of this process. The dispatcher of a worker sets its own."""
+        return {**vars(self), "world": None, "effects_of_run": tuple}
+
     def prefix_of(self, target: Target) -> str | None:
         """Return the path of the address to which a request goes, or None if it is for another service."""
         for address in self.service.addresses:
@@ -91,7 +95,7 @@ class RestDialect:
         fields = {name: value for name, value in fields.items() if name not in OWN_FIELDS}
         key = self._keys.take(fields, request, route, match, declared)
         elsewhere = self._ids_elsewhere()
-        order = self._meanings.order(route, fields, match, declared)
+        order = self._with_lessons(self._meanings.order(route, fields, match, declared))
         self.fake.adopt(order.route, elsewhere)
         operation = order.operations[0]
         if self.fake.declare(*order.operations) or operation.full not in self.world().operations:
@@ -113,6 +117,16 @@ class RestDialect:
         formerly = order.former_name and f"{self.fake.name}.{order.former_name}"
         decoded = Decoded(order, given, refusal, elsewhere)
         return Delivery(operation.name, args, key, request=decoded, undoes=undoes, formerly=formerly)
+
+    def _with_lessons(self, order: Order) -> Order:
+        """Let the state agree with what a machine has learned about the responses."""
+        if not self.shaping.lessons:
+            return order
+        route = order.route
+        row = self.fake.row(route.collection, route.id) if order.act is Act.UPDATE else None
+        if row is not None and (shown := self.shaping.as_read(route.collection, row, order.fields)):
+            self.fake.assume(row, shown)
+        return order._replace(id_form=IdForm(is_uuid=True)) if self.shaping.has_uuids(route.text) else order
 
     def _match(self, request: RestRequest) -> Match | None:
         if self._document is None:
@@ -158,7 +172,9 @@ class RestDialect:
             body = form.body(found)
         else:
             body = list_body(route, found) if route.kind is Kind.LIST else object_body(route, found)
-        return self.shaping.response(decoded.request, route.text, status, body)
+        return self.shaping.response(
+            decoded.request, route.text, status, body, is_documented=form is not None
+        )
 
     # The rest of a dialect's interface. The fake does nothing by itself, and sends no events.
 

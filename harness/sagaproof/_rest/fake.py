@@ -144,6 +144,10 @@ class RestFake(System):
             if object_id in elsewhere and self.row(collection, object_id) is None:
                 self.objects.rows[f"{collection}/{object_id}"] = _first_row(collection, {"id": object_id})
 
+    def assume(self, row: Record, fields: Record) -> None:
+        """Let an object have had these values all along."""
+        self.objects.rows[self._key_of(row)] = {**row, **fields}
+
     def _answer(self, _known: Declared, delivery: Delivery) -> Any:
         order: Order = delivery.request.order
         route, fields = order.route, order.fields

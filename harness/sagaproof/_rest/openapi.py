@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import cached_property, lru_cache
 from itertools import chain, islice, pairwise, product
 from pathlib import Path
@@ -34,7 +34,7 @@ def document_at(path: Path) -> Document:
 
 @lru_cache(maxsize=16)
 def _document(path: Path, _modified: int, _size: int) -> Document:
-    return Document(*load(path))
+    return Document(path)
 
 
 class Match(NamedTuple):
@@ -54,7 +54,9 @@ class Match(NamedTuple):
 class Document:
     """The endpoints of a document. Only those that are requested are interpreted."""
 
-    def __init__(self, content: Schema, look_up: Callable[[str], Any]) -> None:
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        content, look_up = load(path)
         self.schemas = Schemas(look_up)
         self.values = Values(self.schemas, content)
         self._servers = content.get("servers")
@@ -65,6 +67,10 @@ class Document:
         self._endpoints: dict[tuple[str, tuple[str, ...]], Endpoint] = {}
         self.match = lru_cache(maxsize=4096)(self._match)
         """Returns the `Match` for a method and a path that may be below one of some prefixes, or None."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Have another process read the file again. The caches go by the addresses of objects."""
+        return document_at, (self._path,)
 
     def _match(self, method: str, path: str, prefixes: tuple[str, ...]) -> Match | None:
         segments, other = segments_of(path), None

@@ -162,7 +162,8 @@ def _offered(listed: Mapping[str, Any]) -> OfferedTool:
     annotations = listed.get("annotations") or {}
     is_read_only = annotations.get("readOnlyHint")
     writes = None if is_read_only is None else not is_read_only
-    return OfferedTool(listed["name"], listed["inputSchema"].copy, writes, _hints_in(annotations))
+    hints = _hints_in(annotations)
+    return OfferedTool(listed["name"], listed["inputSchema"].copy, writes, hints, listed.get("description"))
 
 
 def _hints_in(annotations: Mapping[str, Any]) -> tuple[Hint, ...]:

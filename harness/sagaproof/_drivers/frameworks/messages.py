@@ -60,6 +60,7 @@ class OfferedTool(NamedTuple):
     json_schema: Callable[[], dict[str, Any]]
     writes: bool | None = None
     hints: tuple[Hint, ...] = ()
+    description: str | None = None
 
 
 class ToolOutput(NamedTuple):
