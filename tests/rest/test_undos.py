@@ -53,6 +53,14 @@ def test_a_put_has_one_effect_however_often_it_is_sent(world, path, body):
     assert len(effects(world)) == 1
 
 
+@pytest.mark.parametrize("request_line", ["DELETE /tags", "DELETE /tags/remove", "POST /tags/delete"])
+def test_a_deletion_may_name_its_object_by_its_fields(world, request_line):
+    for name in ("vip", "late"):
+        send("POST", "/tags/add", name=name, ticket=101)
+    send(*request_line.split(), name="vip", ticket="101")
+    assert (effects(world)[-1], undone(world)) == ("delete_tag", [None, None, 0])
+
+
 def test_each_object_has_its_own_singleton(world):
     send("PUT", "/users/101/address", city="Lund")
     assert "city" not in send("GET", "/users/102/address")

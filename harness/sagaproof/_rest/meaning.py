@@ -100,7 +100,7 @@ class Meanings:
         """Return what the words of a request mean, given the objects that exist. That gives it its name."""
         fake, own_id = self._fake, _own_id(fields)
         if route.kind in {Kind.UPDATE, Kind.DELETE} and not route.id:
-            return route._replace(id=own_id or singleton_id(route))
+            return route._replace(id=own_id or self._described_id(route, fields) or singleton_id(route))
         route = self._with_named_state(route)
         if route.kind is not Kind.CREATE:
             return route
@@ -114,6 +114,15 @@ class Meanings:
             for row in filter(None, map(fake.objects.get, map(str, fields.values()))):
                 return Route(Kind.ACTION, row["_collection"], row["id"], (), route.segment, route.text)
         return route
+
+    def _described_id(self, route: Route, fields: Fields) -> str:
+        """Return the id of the object that a deletion names by its fields, as `DELETE /tags?name=vip` does."""
+        rows = self._fake.children(route.collection, route.parents) if route.kind is Kind.DELETE else []
+        for row in reversed(rows):
+            shared = fields.keys() & row.keys()
+            if shared and all(str(fields[name]) == str(row[name]) for name in shared):
+                return str(row["id"])
+        return ""
 
     def _with_named_state(self, route: Route) -> Route:
         """Make an action of `POST /invoices/7/status/sent`, which gives that invoice a state."""

@@ -16,6 +16,7 @@ from sagaproof._words import (
     is_message,
     is_plural,
     is_query_segment,
+    is_undo,
     singular,
     verb_of,
     words_of,
@@ -110,6 +111,8 @@ def route_of(method: str, path: str, are_ids: tuple[bool, ...] | None = None) ->
         flags[-1:] = [_guess_ids(method, segments)[-2], False]
     shown = ("{id}" if is_id else segment for segment, is_id in zip(segments, flags, strict=True))
     text = f"{method} /{'/'.join(shown)}"
+    if method == "DELETE" and flags[-1] and not are_ids and is_undo(segments[-1]) and segments[-1].isalpha():
+        return _route(Kind.DELETE, segments[:-1], flags[:-1], f"{text.removesuffix('{id}')}{segments[-1]}")
     if flags[-1]:
         by_method = {"GET": Kind.GET, "HEAD": Kind.GET, "DELETE": Kind.DELETE}
         return _route(by_method.get(method, Kind.UPDATE), segments, flags, text)
