@@ -116,7 +116,7 @@ class Meanings:
         return route
 
     def _described_id(self, route: Route, fields: Fields) -> str:
-        """Return the id of the object that a deletion names by its fields, as `DELETE /tags?name=vip` does."""
+        """Return the id of the object that a deletion such as `DELETE /tags?name=vip` describes."""
         rows = self._fake.children(route.collection, route.parents) if route.kind is Kind.DELETE else []
         for row in reversed(rows):
             shared = fields.keys() & row.keys()

@@ -111,8 +111,6 @@ def route_of(method: str, path: str, are_ids: tuple[bool, ...] | None = None) ->
         flags[-1:] = [_guess_ids(method, segments)[-2], False]
     shown = ("{id}" if is_id else segment for segment, is_id in zip(segments, flags, strict=True))
     text = f"{method} /{'/'.join(shown)}"
-    if method == "DELETE" and flags[-1] and not are_ids and is_undo(segments[-1]) and segments[-1].isalpha():
-        return _route(Kind.DELETE, segments[:-1], flags[:-1], f"{text.removesuffix('{id}')}{segments[-1]}")
     if flags[-1]:
         by_method = {"GET": Kind.GET, "HEAD": Kind.GET, "DELETE": Kind.DELETE}
         return _route(by_method.get(method, Kind.UPDATE), segments, flags, text)
@@ -123,8 +121,11 @@ def route_of(method: str, path: str, are_ids: tuple[bool, ...] | None = None) ->
         if is_verb and not flags[-2]:
             return _route(Kind.LIST, segments[:-1], flags[:-1], text)
         return _route(Kind.LIST if is_verb or is_plural(last) else Kind.GET, segments, flags, text)
-    if is_verb and last.lower() in _BY_VERB:
-        return _route(_BY_VERB[last.lower()], segments[:-1], flags[:-1], text)
+    kind = _BY_VERB.get(last.lower()) if is_verb else None
+    if method == "DELETE" and len(segments) > 1 and _is_removal(last, segments[-2]):
+        kind = Kind.DELETE
+    if kind is not None:
+        return _route(kind, segments[:-1], flags[:-1], text)
     if method == "POST" and is_verb:
         return _route(Kind.ACTION, segments[:-1], flags[:-1], text)._replace(verb=last)
     return _route(
@@ -140,8 +141,15 @@ def _guess_ids(method: str, segments: Sequence[str]) -> list[bool]:
     # In `DELETE /tags/vip`, only the method shows that the last word is an id.
     if method in {"PUT", "PATCH", "DELETE"} and len(segments) > 1 and is_plural(segments[-2]):
         last = segments[-1]
-        flags[-1] |= not is_plural(last) and last.lower() not in _BY_VERB and not is_message(last)
+        is_verb = last.lower() in _BY_VERB or is_message(last)
+        is_verb |= method == "DELETE" and _is_removal(last, segments[-2])
+        flags[-1] |= not is_plural(last) and not is_verb
     return flags
+
+
+def _is_removal(last: str, previous: str) -> bool:
+    """Return whether the end of a path only repeats its method, as in `DELETE /tags/remove`."""
+    return is_plural(previous) and last.isalpha() and not is_plural(last) and is_undo(last)
 
 
 def _route(kind: Kind, segments: Sequence[str], flags: Sequence[bool], text: str) -> Route:
