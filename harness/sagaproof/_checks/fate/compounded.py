@@ -57,7 +57,11 @@ def compounded_writes(history: History) -> Iterator[tuple[list[Effect], Surplus]
         state = RepeatedState(ours.span, usual.span, starts[-1] if len(starts) > 1 else None)
         for surplus in state.surplus:
             again = surplus.effect
-            first = _repeated_by(surplus, ours.span)
+            # Of several new objects, the one too many may as well be what a failed attempt has left behind.
+            if surplus.row.kind == "added" and not surplus.field and len(usual.span.effects) > 1:
+                continue
+            until = starts[-1] if starts[0] < starts[-1] <= history.applied_at[again.id] else ours.span.until
+            first = _repeated_by(surplus, ours.span._replace(until=until))
             # The rows of a database have checks of their own, and equal requests are ordinary duplicates.
             if first is None or history.operations[again.full].is_commit or first.args == again.args:
                 continue
