@@ -16,7 +16,7 @@ from sagaproof.errors import SagaproofError
 _SINGLES_MIN: Final = 60
 """With fewer single faults, a campaign is short and gets no extra runs."""
 
-_SINGLES_PER_WALK: Final = 12
+_SINGLES_PER_WALK: Final = 4
 _WALKS_MAX: Final = 40
 
 
