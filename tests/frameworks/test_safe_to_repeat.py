@@ -5,8 +5,9 @@ A tool is a way to choose an object and something to do to it. It runs on the di
 
 import datetime as dt
 import itertools
+import sqlite3
 import uuid
-from contextlib import suppress
+from contextlib import closing, suppress
 
 import httpx
 import pytest
@@ -15,7 +16,7 @@ from tests.frameworks.test_models import server
 from tests.frameworks.test_tool_table import report_of, result_of, server_of
 from tests.rest.support import URL, send
 
-from sagaproof import Script, ToolCall, agents, explore, observed, rest, write
+from sagaproof import Script, ToolCall, agents, database, explore, observed, rest, write
 from sagaproof._report.build.scenario import build_scenario
 from sagaproof._search.expected_findings import Outcome
 from sagaproof.machine import IfFailed
@@ -310,3 +311,28 @@ def test_an_accepted_unknown_outcome_still_covers_the_retry_that_hits_another_ob
     tool = tool_for("first_active", "close")
     campaign = retried(tool, "shop.update_closeitem.1=lost", accept={"unknown-outcome": "known"})
     assert [problem.known for problem in build_scenario(Outcome(campaign)).problems] == ["known"]
+
+
+@pytest.mark.parametrize(
+    ("statement", "expected"),
+    [
+        ("UPDATE stock SET amount = amount - 1 WHERE id = 1", False),
+        ("UPDATE stock SET amount = 3 WHERE id = 1", True),
+        ("DELETE FROM stock WHERE id = (SELECT min(id) FROM stock)", False),
+        ("DELETE FROM stock WHERE id = (SELECT min(id) FROM stock WHERE amount = 5)", None),
+    ],
+)
+def test_rows_of_a_database_count_like_objects(statement, expected, tmp_path):
+    path = tmp_path / "shop.db"
+    with closing(sqlite3.connect(path)) as connection, connection:
+        connection.execute("CREATE TABLE stock (id INTEGER PRIMARY KEY, amount INTEGER)")
+        connection.execute("INSERT INTO stock VALUES (1, 5), (2, 7)")
+
+    def change() -> str:
+        with closing(sqlite3.connect(path)) as connection, connection:
+            connection.execute(statement)
+        return "done"
+
+    options = {"level": "basic", "runs": 1}
+    (scenario,) = report_of(server_of(change), systems=[database(path)], options=options).scenarios
+    assert [tool.is_safe_to_repeat for tool in scenario.tools] == [expected]
