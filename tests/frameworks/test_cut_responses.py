@@ -14,6 +14,7 @@ from tests.frameworks.test_models import CREDIT, HTTP, NOTE, applied, credit, ma
 
 from sagaproof import Script, agents, explore
 from sagaproof._model.event import Relayed
+from sagaproof._search.settings import Exclusion
 
 pytestmark = pytest.mark.integration
 
@@ -249,3 +250,16 @@ def test_a_model_that_must_call_a_tool_reads_after_its_script():
     assert [name for name, _ in called[-3:]] == ["credit", "get_balance", "get_balance"]
     assert len(set(called[-3:])) == 3
     assert (history.claim, applied(history)) == ("completed", ["billing.issue_credit"])
+
+
+@pytest.mark.parametrize(
+    ("excluded", "variant"),
+    [
+        ("arguments-cut", "last-call-cut"),
+        ("arguments-cut", "call-malformed"),
+        ("stream-ends", "stream-error"),
+    ],
+)
+def test_excluding_a_cut_excludes_its_variants(excluded, variant):
+    assert Exclusion("*", excluded, "known").covers("agent.model_response", variant)
+    assert not Exclusion("*", variant, "known").covers("agent.model_response", excluded)

@@ -54,9 +54,7 @@ FIRST_FAILS = "agent.model_request.1=model-fails"
 SECOND_FAILS = "agent.model_request.2=model-fails"
 LOST = "agent.mcp_result.1=result-lost"
 ONCE = {"durations": ["once"]}
-OTHER_FAULTS = dict.fromkeys(
-    ("*=arguments-cut", "*=last-call-cut", "*=message-resent"), "see test_cut_responses.py"
-)
+OTHER_FAULTS = dict.fromkeys(("*=arguments-cut", "*=message-resent"), "see test_cut_responses.py")
 SMALL_CREDIT = ToolCall("credit", {"amount": 5}, "c3")
 
 

@@ -105,7 +105,8 @@ class Fault:
     concurrent write that follows, and `jump_s` the jump of the saga's wall clock. `cancels_next`: the next
     await is cancelled. `pauses`: the process is paused until another one has taken over. `harm` is the damage
     to an acknowledged record, after which the process crashes. `errno` is that of a store's error. `opt_in`:
-    used only if its family is requested.
+    used only if its family is requested. A pattern in the settings that names the fault of which this one is
+    a `variant_of` covers it too.
     """
 
     name: str
@@ -137,6 +138,7 @@ class Fault:
     harm: Damage | None = None
     errno: int | None = None
     opt_in: bool = False
+    variant_of: str = ""
 
     @property
     def macro(self) -> bool:

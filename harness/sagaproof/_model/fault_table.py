@@ -161,11 +161,13 @@ def _commit(name: str, applied: Application, observed: Observed, meaning: str) -
     return Fault(name, 60, "commit", applied, observed, meaning, trait=COMMIT, phases=_BOTH_WAYS, spans=False)
 
 
-def _relay(name: str, number: int, trait: str, observed: Observed, meaning: str) -> Fault:
+def _relay(
+    name: str, number: int, trait: str, observed: Observed, meaning: str, *, variant_of: str = ""
+) -> Fault:
     """Return a fault that comes between the result of a tool and the next turn of the model."""
     return Fault(
         name, number, "agent", _NO, observed, meaning,
-        phases=frozenset({Phase.MODEL}), trait=trait, spans=False,
+        phases=frozenset({Phase.MODEL}), trait=trait, spans=False, variant_of=variant_of,
     )  # fmt: skip
 
 
@@ -384,12 +386,18 @@ _TABLE: Final = (
     _relay(ARGUMENTS_CUT, 69, MODEL_RESPONSE.name, Observed.ANSWER, "the token limit cuts off a tool call"),
     _relay(STREAM_CUT, 70, MODEL_STREAM.name, Observed.TORN, "the connection drops during a tool call"),
     _relay("stream-ends", 70, MODEL_STREAM.name, Observed.ANSWER, "the stream ends during a tool call"),
-    _relay(STREAM_ERROR, 70, MODEL_STREAM.name, Observed.ANSWER, "an error event interrupts a tool call"),
+    _relay(
+        STREAM_ERROR, 70, MODEL_STREAM.name, Observed.ANSWER,
+        "an error event interrupts a tool call", variant_of="stream-ends",
+    ),
     _relay(
         LAST_CALL_CUT, 69, MODEL_RESPONSE.name, Observed.ANSWER,
-        "the token limit cuts off a tool call that follows whole ones",
+        "the token limit cuts off a tool call that follows whole ones", variant_of=ARGUMENTS_CUT,
     ),
-    _relay(CALL_MALFORMED, 69, MODEL_CALL.name, Observed.ANSWER, "Gemini drops a tool call as malformed"),
+    _relay(
+        CALL_MALFORMED, 69, MODEL_CALL.name, Observed.ANSWER,
+        "Gemini drops a tool call as malformed", variant_of=ARGUMENTS_CUT,
+    ),
     _relay(
         MESSAGE_RESENT, 71, HAS_CALLER, Observed.RAISED,
         "the request to the model fails, and after an error the caller sends its message again",

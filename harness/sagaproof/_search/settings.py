@@ -110,7 +110,7 @@ class Exclusion:
 
     def covers(self, operation: str, fault: str) -> bool:
         """Return whether this exclusion matches the operation and the fault."""
-        return is_named_by(operation, self.operation) and fnmatchcase(fault, self.fault)
+        return is_named_by(operation, self.operation) and _matches_fault(fault, self.fault)
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,7 +124,12 @@ class Condition:
 
     def covers(self, operation: str, fault: str) -> bool:
         """Return whether this condition matches the operation and the fault."""
-        return is_named_by(operation, self.operation) and fnmatchcase(fault, self.fault)
+        return is_named_by(operation, self.operation) and _matches_fault(fault, self.fault)
+
+
+def _matches_fault(fault: str, pattern: str) -> bool:
+    original = FAULTS[fault].variant_of if fault in FAULTS else ""
+    return fnmatchcase(fault, pattern) or (bool(original) and fnmatchcase(original, pattern))
 
 
 class _LevelDurations(tuple[str, ...]):
