@@ -6,6 +6,7 @@ import asyncio
 import json
 import threading
 from collections.abc import Callable, Iterator, MutableMapping
+from concurrent.futures import ThreadPoolExecutor
 from http.cookiejar import CookieJar
 from pathlib import Path
 from types import MappingProxyType
@@ -285,6 +286,14 @@ def test_a_client_without_timeout_would_hang_and_is_noted_once(stage: Stage, sen
             send("POST", f"{URL}/credits", json=CREDIT, timeout=None)
     (site,) = stage.tap.would_hang
     assert site.startswith(__file__)
+
+
+def test_a_hang_in_an_installed_package_is_noted_with_its_host(stage: Stage) -> None:
+    stage.under("billing.issue_credit.1=timeout")
+    with ThreadPoolExecutor(1) as pool:  # no frame of this file is on the stack of its thread
+        sent = pool.submit(httpx.post, f"{URL}/credits", json=CREDIT, timeout=None)
+    assert isinstance(sent.exception(), httpx.ReadTimeout)
+    assert stage.tap.would_hang == ["billing.acme.test"]
 
 
 def test_parallel_calls_of_one_turn_overlap(stage: Stage) -> None:

@@ -214,3 +214,12 @@ def test_any_request_gets_json_and_only_a_successful_write_has_an_effect(request
             assert response.status_code < 500
             assert isinstance(response.json(), dict)
             assert effects(world) == before or (response.is_success and method != "GET")
+
+
+@pytest.mark.parametrize(
+    ("method", "path"),
+    [("POST", "/bookings/None/cancel"), ("PUT", "/bookings/None"), ("GET", "/bookings/None")],
+)
+def test_an_id_that_the_client_lacks_names_no_object(world, method, path):
+    assert HTTP.request(method, path, json={"reason": "ill"}).status_code == 404
+    assert effects(world) == []

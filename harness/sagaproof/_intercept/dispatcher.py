@@ -510,7 +510,8 @@ class Dispatcher:
 
     def _result(self, call: Decoded, reply: Reply) -> Result:
         if reply.learnt is Observed.TIMEOUT and call.timeout_s is None and not call.target.is_mock:
-            _note(self.would_hang, caller_site())
+            # A server that is installed as a package has no line of the user on its stack.
+            _note(self.would_hang, caller_site() or call.target.host)
         if reply.learnt in REDIRECTS:
             return Result(see_other(call.target, reply), reply.call)
         try:

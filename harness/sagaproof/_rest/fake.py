@@ -9,7 +9,16 @@ from typing import Any, Final
 
 from sagaproof._model.effect import Effect, Record
 from sagaproof._model.operation import Operation
-from sagaproof._rest.objects import CREATED_AT, UNKNOWN_ID, IdForm, number_of, seed_id_of, seeds, selected
+from sagaproof._rest.objects import (
+    CREATED_AT,
+    IDS_OF_NOTHING,
+    UNKNOWN_ID,
+    IdForm,
+    number_of,
+    seed_id_of,
+    seeds,
+    selected,
+)
 from sagaproof._rest.orders import Act, Order
 from sagaproof._rest.routes import Kind, Route, Words, collection_of, own_words
 from sagaproof._wire.request_terms import Terms
@@ -345,7 +354,7 @@ def has_own_fields(row: Record) -> bool:
 
 def _may_create(route: Route) -> bool:
     """Return whether an update makes its object if there is none, as a PUT does with an id of the client."""
-    is_chosen = not route.id.isdecimal() and route.id != UNKNOWN_ID
+    is_chosen = not route.id.isdecimal() and route.id not in IDS_OF_NOTHING
     return route.id == singleton_id(route) or (is_chosen and route.text.startswith("PUT"))
 
 

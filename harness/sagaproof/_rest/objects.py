@@ -17,6 +17,9 @@ SEED_IDS: Final = ("101", "102", "103")
 UNKNOWN_ID: Final = "nobody"
 """The id with which a machine asks for an object that does not exist."""
 
+IDS_OF_NOTHING: Final = (UNKNOWN_ID, str(None))
+"""A path has one of these where a tool has no real id, as in `/bookings/None/cancel`."""
+
 NUMBER_WIDTH: Final = 8
 """The number of digits at the end of an id that has a pattern."""
 

@@ -9,7 +9,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple, TypeAlias
 from urllib.parse import unquote
 
-from sagaproof._rest.objects import UNKNOWN_ID
+from sagaproof._rest.objects import IDS_OF_NOTHING
 from sagaproof._wire.suggestions import looks_like_id
 from sagaproof._wire.url_credentials import path_tokens
 from sagaproof._words import (
@@ -135,7 +135,7 @@ def route_of(method: str, path: str, are_ids: tuple[bool, ...] | None = None) ->
 
 def _guess_ids(method: str, segments: Sequence[str]) -> list[bool]:
     flags = [
-        index > 0 and (segment == UNKNOWN_ID or looks_like_id(segment, list(segments[:index])))
+        index > 0 and (segment in IDS_OF_NOTHING or looks_like_id(segment, list(segments[:index])))
         for index, segment in enumerate(segments)
     ]
     # In `DELETE /tags/vip`, only the method shows that the last word is an id.
