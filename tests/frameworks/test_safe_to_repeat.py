@@ -12,7 +12,7 @@ from contextlib import closing, suppress
 import httpx
 import pytest
 from tests.campaigns import explored, fixes_of, problems, text_of
-from tests.frameworks.test_models import server
+from tests.frameworks.test_models import CREDIT, credit, server
 from tests.frameworks.test_tool_table import report_of, result_of, server_of
 from tests.rest.support import URL, send
 
@@ -194,6 +194,16 @@ def test_the_problem_names_the_change_and_a_fix_that_needs_no_key():
     campaign = retried(tool_for("first_active", "delete"), "shop.delete_deleteitem.1=lost")
     assert "also removed shop.objects[deleteitem/102]" in " ".join(text_of(campaign).split())
     assert "take the id of its object" in fixes_of(campaign)[0]
+
+
+def test_a_changed_copy_from_the_network_is_no_retry_of_the_tool():
+    @explore(agent=server_of(credit), scripts=[Script("task", (CREDIT,))], level="strict")
+    def test(world):
+        world.billing.add_customer("cus_7")
+
+    campaign = explored(test, "billing.issue_credit.1=duplicate-changed")
+    assert problems(campaign) == {"duplicate-write"}
+    assert "idempotency key" in fixes_of(campaign)[0]
 
 
 def test_a_tool_that_starts_again_by_itself_writes_twice():

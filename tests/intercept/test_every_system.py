@@ -31,12 +31,14 @@ import respx
 import stripe
 import urllib3
 from formance_sdk_python.models.errors import SDKBaseError
+from google.genai.errors import APIError as GeminiError
 from hubspot.crm.deals import ApiException
 from mcp.server.mcpserver import MCPServer
 from sendgrid.helpers.mail import Mail
 from tests.campaigns import attempt
 from tests.databases.conftest import postgres, postgres_url  # noqa: F401  # fixtures
 from tests.dialects.support import CARD, billing, formance, hubspot, send_letter, sendgrid
+from tests.frameworks.api_agents import GEMINI
 
 from sagaproof import (
     Plan,
@@ -231,6 +233,20 @@ def ask_model(messages):
     return message.tool_calls
 
 
+def at_gemini(raised):
+    def credit(amount: int) -> str:
+        return HTTP.post("https://billing.test/credits", json={**CREDIT, "amount": amount}).text
+
+    def entry(prompt):
+        try:
+            GEMINI.models.generate_content(model="gemini", contents=prompt, config={"tools": [credit]})
+        except Exception as error:
+            raised.append(error)
+            raise
+
+    return agents.model_api(entry)
+
+
 def behind_mcp(raised):
     def credit(amount: int) -> None:
         try:
@@ -346,6 +362,7 @@ ROWS = {
         (psycopg.Error,), [commit_in_postgresql], lambda _: {"systems": [database(os.environ["ORDERS_URL"])]}
     ),
     "model API": Row((openai.OpenAIError, httpx.TransportError), [], agent=at_the_model_api),
+    "Gemini": Row((GeminiError, httpx.TransportError), [], agent=at_gemini),
     "MCP": Row((httpx.TransportError,), [], agent=behind_mcp),
 }
 NAMES = [pytest.param(name, marks=pytest.mark.integration if name == "PostgreSQL" else ()) for name in ROWS]
@@ -421,7 +438,7 @@ GATE = "sagaproof._inject.gate._SHALLOW_CALLS"
     [
         *((name, GATE) for name in ROWS if name != "PostgreSQL"),
         ("rest", "sagaproof._rest.fake._FIRST_ID"),
-        ("rest", "sagaproof._rest.dialect.route_of"),
+        ("rest", "sagaproof._rest.meaning.route_of"),
         ("rest", "sagaproof._rest.dialect.object_body"),
         ("rest", "sagaproof._intercept.clients.httpx.Target"),
         ("sendgrid", "sagaproof._intercept.clients.urllib.Failure"),

@@ -184,7 +184,7 @@ INTERRUPTED = """
     def test_it(world):
         global count
         count += 1
-        if count == 72:  # this includes the runs that estimate the size of the campaign
+        if count == 96:  # this includes the runs that estimate the size of the campaign
             os.kill(os.getpid(), signal.SIGINT)
         return two_orders()
 

@@ -65,8 +65,15 @@ def compounded_writes(history: History) -> Iterator[tuple[list[Effect], Surplus]
             # The rows of a database have checks of their own, and equal requests are ordinary duplicates.
             if first is None or history.operations[again.full].is_commit or first.args == again.args:
                 continue
-            if state.is_repetition(again) and not history.is_undone(again):
+            is_retry = state.is_repetition(again) and _is_sent_after(history, again, first)
+            if is_retry and not history.is_undone(again):
                 yield [first, again], surplus
+
+
+def _is_sent_after(history: History, effect: Effect, earlier: Effect) -> bool:
+    """Return whether a request can have built on an effect. A copy that the network delivers has not."""
+    since, until = history.applied_at[earlier.id], history.applied_at[effect.id]
+    return any(since < attempt.position < until for attempt in history.calls[effect.call].arrivals)
 
 
 def _repeated_by(surplus: Surplus, span: Span) -> Effect | None:
