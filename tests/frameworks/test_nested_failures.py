@@ -16,6 +16,8 @@ OLD = {"payments": [{"id": "p1", "status": "failed", "error": "card declined"}],
 REPORTS = {
     "status": lambda sent: {"notice": {"status": "sent" if sent else "failed"}},
     "error": lambda sent: {"result": {"data": {}, "error": None if sent else "HTTPStatusError"}},
+    "empty error": lambda sent: {"id": 7} if sent else {"error": ""},
+    "error that was empty": lambda sent: {"error": "" if sent else "HTTPStatusError"},
     "flag": lambda sent: {"mail_sent": sent},
     "item": lambda sent: {"recipients": [{"to": "kim", "state": "sent" if sent else "rejected"}]},
     "list of failures": lambda sent: {"failed": [] if sent else ["kim"]},
@@ -25,6 +27,7 @@ REPORTS = {
 }
 SILENT = {
     "nothing": lambda _sent: {"ticket": 7},
+    "always empty": lambda _sent: {"ticket": 7, "error": ""},
     "old payment": lambda _sent: OLD,
     "old object": lambda _sent: {"last_payment": OLD["payments"][0]},
     "list": lambda _sent: OLD["payments"],

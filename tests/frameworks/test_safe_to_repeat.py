@@ -268,17 +268,85 @@ def with_a_comment() -> str:
     return send("PUT", "/tickets/101", comment={"body": "Done"})["id"]
 
 
+def to_a_list() -> str:
+    return send("PATCH", "/blocks/101/children", children=[{"type": "divider"}])["id"]
+
+
+def with_a_whole_list() -> str:
+    return send("PUT", "/blocks/101/children", children=[{"type": "divider"}])["id"]
+
+
 def after_a_look_up() -> str:
     return send("PATCH", "/tickets/101", owner=send("GET", "/users/101")["email"])["id"]
 
 
 @pytest.mark.parametrize(
     ("tool", "expected"),
-    [(in_an_envelope, None), (from_another_address, None), (with_a_comment, None), (after_a_look_up, True)],
+    [
+        (in_an_envelope, None),
+        (from_another_address, None),
+        (with_a_comment, None),
+        (to_a_list, None),
+        (with_a_whole_list, True),
+        (after_a_look_up, True),
+    ],
 )
 def test_an_update_that_the_fake_may_misread_is_left_open(tool, expected):
     (scenario,) = report_of(server_of(tool), options={"level": "basic", "runs": 1}).scenarios
     assert scenario.tools[0].is_safe_to_repeat is expected
+
+
+@pytest.mark.parametrize(("update", "expected"), [(with_a_comment, None), (after_a_look_up, False)])
+def test_the_retry_of_a_client_may_write_such_an_update_twice(update, expected):
+    def answer() -> str:
+        try:
+            return update()
+        except httpx.TransportError:
+            return update()
+
+    (scenario,) = report_of(server_of(answer), options={"level": "basic", "runs": 1}).scenarios
+    assert scenario.tools[0].writes_twice is expected
+
+
+def test_a_creation_with_the_current_time_is_an_ordinary_duplicate():
+    def meet() -> str:
+        return send("POST", "/meetings", start=dt.datetime.now(dt.UTC).isoformat())["id"]
+
+    campaign = retried(meet, "shop.create_meeting.1=lost")
+    assert problems(campaign) == {"repeated-tool-call"}
+    assert "remember the result" in fixes_of(campaign)[0]
+
+
+def test_a_later_timestamp_is_no_duplicate_after_a_failed_read_back():
+    def set_topic(topic: str) -> str:
+        send("PATCH", "/meetings/101", topic=topic, seen=dt.datetime.now(dt.UTC).isoformat())
+        return send("GET", "/meetings/101")["topic"]
+
+    scenario = result_of(server_of(set_topic))
+    assert (scenario.problems, scenario.tools[0].is_safe_to_repeat) == ((), True)
+
+
+def test_a_date_that_is_postponed_again_is_a_duplicate():
+    def postpone() -> str:
+        start = dt.datetime.fromisoformat(send("GET", "/meetings/101").get("start", "2026-02-02T10:00:00"))
+        send("PATCH", "/meetings/101", start=(start + dt.timedelta(days=1)).isoformat())
+        return send("GET", "/meetings/101")["start"]
+
+    scenario = result_of(server_of(postpone))
+    assert [problem.id for problem in scenario.problems] == ["repeated-tool-call"]
+    assert scenario.tools[0].is_safe_to_repeat is False
+
+
+@pytest.mark.parametrize("texts", [("late", "done"), ("done", "late")])
+def test_the_arguments_of_each_scripted_call_are_tried(texts):
+    def note(text: str) -> str:
+        work(Remote("tickets"), "by_id", "append" if text == "late" else "set")
+        return "done"
+
+    calls = tuple(ToolCall("note", {"text": text}, text) for text in texts)
+    scenario = result_of(server_of(note), scripts=[Script("task", calls)])
+    assert [problem.id for problem in scenario.problems] == ["repeated-tool-call"]
+    assert scenario.tools[0].is_safe_to_repeat is False
 
 
 def test_an_action_of_unknown_meaning_is_left_open():

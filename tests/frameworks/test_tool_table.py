@@ -375,3 +375,18 @@ def test_an_undeclared_host_gets_the_line_to_add():
 
     with raises_message(LeakError, f"rest({URL!r})"):
         Machine.run(HOW)
+
+
+def test_a_write_tool_is_known_by_its_verb_after_the_name_of_the_server():
+    def desk_apply_macro() -> str:
+        return send("GET", "/macros/101")["id"]  # the macro of the fake has no changes to apply
+
+    def desk_show_macro() -> str:
+        return send("GET", "/macros/101")["id"]
+
+    def desk_rename() -> str:
+        return rename()
+
+    (scenario,) = report_of(server_of(desk_apply_macro, desk_show_macro, desk_rename)).scenarios
+    exercised = {tool.name: tool.is_exercised for tool in scenario.tools}
+    assert exercised == {"desk_apply_macro": False, "desk_rename": True}

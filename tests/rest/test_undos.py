@@ -140,6 +140,13 @@ def test_a_rollback_is_judged_by_what_it_leaves(steps, undos, is_correct):
     assert (verdict(steps, undos) == set()) is is_correct
 
 
+@pytest.mark.parametrize("fields", [{"seats": None}, {"status": "cancelled"}])
+def test_the_repetition_of_a_put_is_not_its_undo(world, fields):
+    for _ in range(2):
+        send("PUT", "/holds/order-7", **fields)
+    assert set(undone(world)) == {None}
+
+
 def test_a_repeated_action_is_said_to_be_assumed_harmless(world):
     send("POST", "/invoices/101/remind")
     send("PUT", "/invoices/101", total=1)

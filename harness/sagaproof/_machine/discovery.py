@@ -350,8 +350,15 @@ class _Discovery:
         """Return whether a tool writes, or None if nothing says so or denies it."""
         if self._why_write(tool):
             return True
-        says = (is_declared_write(self._declared.get(tool)), is_named_write(tool))
+        says = (is_declared_write(self._declared.get(tool)), self._is_named_write(tool))
         return False if False in says else None
+
+    def _is_named_write(self, tool: str) -> bool | None:
+        """Read a name also without the prefix that all tools have, as in `zendesk_apply_macro`."""
+        prefix, _, own = tool.partition("_")
+        is_shared = len(self._declared) > 1 and all(name.startswith(f"{prefix}_") for name in self._declared)
+        says = is_named_write(tool)
+        return is_named_write(own) if says is None and is_shared else says
 
     def _is_opaque(self, tool: str) -> bool:
         is_explained = any(
@@ -368,7 +375,7 @@ class _Discovery:
         declared = is_declared_write(self._declared.get(tool))
         if declared or tool in self._irreversible:
             return "it is declared as one"
-        if declared is None and tool not in self._routes.handoffs and is_named_write(tool):
+        if declared is None and tool not in self._routes.handoffs and self._is_named_write(tool):
             return "its name suggests it"
         return ""
 

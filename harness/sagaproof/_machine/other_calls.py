@@ -2,29 +2,39 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from itertools import islice
+from itertools import chain, islice
 from typing import Any, Final
 
 from sagaproof._machine.arguments import UNKNOWN, Argument, ResultField, Signature
-from sagaproof._model.script import Script, calls_of
+from sagaproof._model.script import Answer, Script, calls_of
 
 _CALLS_MAX: Final = 32
 _CHOICES_MAX: Final = 8
 
 
-def other_calls(script: Script, signature: Signature) -> Iterator[Script]:
-    """Yield the script with each optional argument added, and with each other value of a choice or a flag."""
+def other_calls(script: Script, signature: Signature, known: Iterable[Script]) -> Iterator[Script]:
+    """Yield the script with other arguments in its last call.
+
+    First come those of the user's `known` scripts. Then each optional argument is added, and each other value
+    of a choice or a flag is tried.
+    """
     (last,) = calls_of(script.calls[-1])
-    changes = (
+    scripted = (
+        {name: value for name, value in call.args.items() if not isinstance(value, Answer)}
+        for one in known
+        for call in one.every_call()
+        if call.tool == last.tool
+    )
+    single = (
         {name: value}
         for name, argument in signature.items()
         for value in _values_to_try(argument, is_passed=name in last.args)
-        if name not in last.args or value != last.args[name]
     )
-    for change in islice(changes, _CALLS_MAX):
-        yield replace(script, calls=(*script.calls[:-1], last._replace(args={**last.args, **change})))
+    arguments = ({**last.args, **change} for change in chain(scripted, single))
+    for args in islice((args for args in arguments if args != last.args), _CALLS_MAX):
+        yield replace(script, calls=(*script.calls[:-1], last._replace(args=args)))
 
 
 def _values_to_try(argument: Argument, *, is_passed: bool) -> list[Any]:

@@ -8,9 +8,11 @@ from collections.abc import Iterator
 from sagaproof._checks.analysis.net_changes import NetChange, net_changes
 from sagaproof._checks.analysis.repeated_state import Span
 from sagaproof._checks.fate.duplicates import reached_service
+from sagaproof._model.effect import Record
 from sagaproof._model.event import Called, Responded, StateChanged, ToolRequested
 from sagaproof._model.history_index import Arrival, Call
 from sagaproof._model.mentions import mentions, words_of
+from sagaproof._model.operation import Operation
 from sagaproof._model.shown_state import is_guessed
 from sagaproof._wire.normalize import leaves
 from sagaproof._words import is_free_text
@@ -38,12 +40,26 @@ def _guessed_settings(span: Span) -> Counter[str]:
     for call, attempt in _attempts(span):
         name, key = call.operation.full, attempt.called.key
         is_refused = attempt.called.fault is None and attempt.told is not None and not attempt.told.ok
-        if not call.operation.is_guess or not reached_service(attempt) or is_refused:
+        if not _may_add(call.operation, attempt.called.args) or not reached_service(attempt) or is_refused:
             continue
         counts[name] += key is None or (name, key) not in keys
         keys.add((name, key))
     counts.subtract(one.full for one in span.effects if any(row.before is None for row in one.changes))
     return +counts
+
+
+def _may_add(operation: Operation, args: Record) -> bool:
+    """Return whether a vendor may add something where a REST fake only sets fields."""
+    if operation.is_guess:
+        return True
+    if operation.vendor is None or not operation.is_assumed or not operation.restores:
+        return False
+    # Vendors take `{"comment": {"body": "..."}}` for a new entry, and not for the value of a field.
+    if any("." in path and is_free_text(path.rpartition(".")[2]) for path, _ in leaves(args)):
+        return True
+    # `PATCH /blocks/7/children` names no object whose fields it could set, so it may append.
+    route = operation.vendor.route
+    return route.startswith("PATCH ") and not route.endswith("}")
 
 
 def _mock_hides_change(first: Span, again: Span) -> bool:
@@ -72,9 +88,6 @@ def _fake_hides_change(first: Span, again: Span) -> bool:
         if row.kind != "updated" or not operation.is_assumed or operation.full not in repeated:
             continue
         written = {field: row.after.get(field) for field in row.changed}
-        # Vendors take `{"comment": {"body": "..."}}` for a new entry, and not for the value of a field.
-        if any("." in path and is_free_text(path.rpartition(".")[2]) for path, _ in leaves(written)):
-            return True
         # The tool reads `hours`, but the fake has stored `changes.hours`, or keeps it at another address.
         has_envelope = all(isinstance(written[field], dict) and field not in row.before for field in written)
         is_unseen = bool(reads) and (has_envelope or reads == _read_bodies(first))

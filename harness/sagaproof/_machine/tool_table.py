@@ -75,7 +75,8 @@ def _with_other_arguments(
     session: Session, answers: ToolAnswers, usual: History, reactions: Reactions
 ) -> ToolAnswers | None:
     """Take back that a tool is safe to repeat if it is not with another argument, such as `note="late"`."""
-    for script in other_calls(usual.script, session.vocabulary.tools[answers.name]):
+    vocabulary = session.vocabulary
+    for script in other_calls(usual.script, vocabulary.tools[answers.name], vocabulary.scripts):
         other = session.trials.fault_free(script)
         if other.is_aborted or len(other.asked_at) != len(usual.asked_at):
             continue

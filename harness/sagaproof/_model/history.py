@@ -479,7 +479,12 @@ class History:
     def _only_renews_time(self, effect: Effect) -> bool:
         """Return whether the retry of an update has set the same values, apart from a later `seen_at`."""
         call = self.calls[effect.call]
-        if len(call.effects) < 2 or call.effects[0].id == effect.id or not call.operation.is_update:
+        if not call.operation.is_update:
+            return False
+        # A model that calls its tool again after a failed read-back makes another call.
+        earlier = [one for one in self.standing if one.full == effect.full and one.id < effect.id]
+        is_retry = any(one.id < effect.id for one in call.effects)
+        if not is_retry and not any(self.same_request(self.calls[one.call], call) for one in earlier):
             return False
         drift = self.drift(self.events[self.applied_at[effect.id]].at)
         volatile = self._volatile(effect.system)

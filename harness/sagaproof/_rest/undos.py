@@ -89,8 +89,8 @@ class Undos:
             one for name, one in order.fields.items() if is_status_field(name) and isinstance(one, str)
         ]
         row = self._fake.row(order.route.collection, order.route.id)
-        if row is None:
-            return order
+        if row is None or (not row["_state"] and {**row, **order.fields} == row):
+            return order  # the repetition of a PUT does not withdraw the object that it has created
         is_emptied = None in order.fields.values() and not has_own_fields({**row, **order.fields})
         if is_emptied or any(map(withdraws, [*statuses, order.route.verb])):
             if (creation := self._creation_of(order)) is not None:

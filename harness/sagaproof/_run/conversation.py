@@ -37,6 +37,7 @@ from sagaproof._model.point import Phase
 from sagaproof._model.script import ToolCall
 from sagaproof._run.agent import Agent
 from sagaproof._run.stale_conversation import stale_conversation
+from sagaproof._sandbox.call_sites import site_of_error
 from sagaproof.errors import SagaproofError, UsageError
 
 NO_RESULT: Final = "the model received no result"
@@ -166,7 +167,11 @@ class _Conversation:
         gate = self._world.gate
         if self._has_begun or self._restarted or gate.plan or gate.injected:
             return
-        how = "returned" if error is None else f"raised {type(error).__name__} ({error})"
+        how = (
+            "returned"
+            if error is None
+            else f"raised {type(error).__name__} ({error}) at {site_of_error(error)}"
+        )
         raise UsageError(
             f"the agent never called the model with tools, and {how}",
             advice=self._driver.advice_if_unused,

@@ -20,7 +20,7 @@ from sagaproof._model.script import Script
 from sagaproof._run.agent import Agent
 from sagaproof._run.conversation import converse, converse_at_rest
 from sagaproof._run.feed import feed
-from sagaproof._sandbox.call_sites import is_of_user
+from sagaproof._sandbox.call_sites import site_of_error
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof.errors import SagaproofError
 
@@ -119,7 +119,7 @@ def ending_of_error(error: BaseException, *, is_assertion: bool = False) -> Endi
         if isinstance(one, SagaStopped):
             return Ending("hung", None, where=one.why)
     how = "failed-assertion" if is_assertion else "raised"
-    return Ending(how, Claim.RAISED, error_links(error), where=_innermost(error))
+    return Ending(how, Claim.RAISED, error_links(error), where=site_of_error(error))
 
 
 def _members(error: BaseException) -> Iterator[BaseException]:
@@ -145,14 +145,3 @@ def _innermost_code(error: BaseException) -> object:
     while trace is not None and trace.tb_next is not None:
         trace = trace.tb_next
     return None if trace is None else trace.tb_frame.f_code
-
-
-def _innermost(error: BaseException) -> str:
-    """Return `file:line` of the innermost frame of the user's code, or else of the innermost frame."""
-    trace, found, is_users = error.__traceback__, "", False
-    while trace is not None:
-        of_user = is_of_user(trace.tb_frame)
-        if of_user or not is_users:
-            found, is_users = f"{trace.tb_frame.f_code.co_filename}:{trace.tb_lineno}", of_user
-        trace = trace.tb_next
-    return found

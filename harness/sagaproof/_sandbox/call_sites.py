@@ -205,6 +205,17 @@ def site_of_frame(frame: FrameType, until: FrameType | None = None) -> str:
     return place(frame)
 
 
+def site_of_error(error: BaseException) -> str:
+    """Return `file:line` of the innermost frame of the user's code, or else of the innermost frame."""
+    trace, found, is_users = error.__traceback__, "", False
+    while trace is not None:
+        of_user = is_of_user(trace.tb_frame)
+        if of_user or not is_users:
+            found, is_users = f"{trace.tb_frame.f_code.co_filename}:{trace.tb_lineno}", of_user
+        trace = trace.tb_next
+    return found
+
+
 def sites_of_loop(loop: asyncio.AbstractEventLoop, first: asyncio.Future[Any] | None = None) -> str:
     """Return the `file:line` of each task of a loop, joined by commas, starting with `first`."""
     sites = {site_of_task(task) for task in asyncio.all_tasks(loop)} - {""}

@@ -15,6 +15,7 @@ from sagaproof._checks.analysis.repeated_state import RepeatedState, Span, Surpl
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import ToolRequested
 from sagaproof._model.history import History
+from sagaproof._model.timestamps import same_request
 
 
 class _Attempts(NamedTuple):
@@ -63,11 +64,17 @@ def compounded_writes(history: History) -> Iterator[tuple[list[Effect], Surplus]
             until = starts[-1] if starts[0] < starts[-1] <= history.applied_at[again.id] else ours.span.until
             first = _repeated_by(surplus, ours.span._replace(until=until))
             # The rows of a database have checks of their own, and equal requests are ordinary duplicates.
-            if first is None or history.operations[again.full].is_commit or first.args == again.args:
+            if first is None or history.operations[again.full].is_commit or _is_copy(history, again, first):
                 continue
             is_retry = state.is_repetition(again) and _is_sent_after(history, again, first)
             if is_retry and not history.is_undone(again):
                 yield [first, again], surplus
+
+
+def _is_copy(history: History, effect: Effect, earlier: Effect) -> bool:
+    """Return whether two effects come from the same request, apart from the time at which it was sent."""
+    drift = history.drift(history.events[history.applied_at[effect.id]].at)
+    return same_request(effect.args, earlier.args, drift)
 
 
 def _is_sent_after(history: History, effect: Effect, earlier: Effect) -> bool:

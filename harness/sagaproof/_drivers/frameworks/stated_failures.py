@@ -72,6 +72,8 @@ def _troubled_parts(value: Any, path: str, depth: int) -> Iterator[str]:
         for name, inner in value.items():
             if inner and mentions_trouble(str(name)):  # as in `"failed": ["kim"]`
                 yield from [f"{path}.{name}"] * (len(inner) if isinstance(inner, list) else 1)
+            elif inner == "" and mentions_trouble(str(name)):  # the text of a timeout is often empty
+                yield f"{path}.{name}="
             yield from _troubled_parts(inner, f"{path}.{name}", depth - 1)
     elif isinstance(value, list | tuple) and depth:
         for item in value:
