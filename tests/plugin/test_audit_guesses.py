@@ -373,3 +373,89 @@ def test_a_route_with_a_parameter_does_not_stand_for_the_undo(example, check, st
     test = 'post.return_value.json.return_value = {"id": "ho_1"}; app.run()'
     ran = with_responses(example, body, test).run(*AUDIT).came_to(status, passed=1)
     assert ("[silent-compensation-failure]" in ran.output) == bool(status)
+
+
+# A capture in place of its authorization ----------------------------------------------------------------
+
+PAYMENTS = """
+    import requests
+
+    def post(path):
+        response = requests.post(f"https://shop.test{path}", timeout=5)
+        response.raise_for_status()
+        return response.json()["id"]
+
+    def undo(path):
+        try:
+            post(path)
+        except requests.RequestException as error:
+            raise RuntimeError(f"could not roll back: {path}") from error
+
+    def pay():
+        payment = post("/authorizations")
+        try:
+            post(f"/payments/{payment}/capture")
+        except Exception:
+            undo(f"/payments/{payment}/void")
+            raise
+        return payment
+"""
+TEST_OF_PAYMENTS = """
+    import re
+    import app, requests_mock
+
+    def test_run():
+        with requests_mock.Mocker() as shop:
+            shop.post(re.compile("/authorizations|/payments/"), json={"id": "payment_1"})
+            shop.post(re.compile("/seats"), json={"id": "seat_1"})
+            app.run()
+"""
+
+
+def with_payments(example, body):
+    app = textwrap.dedent(PAYMENTS) + textwrap.dedent(body)
+    return example({"app": app, "test_app": TEST_OF_PAYMENTS})
+
+
+def test_one_void_serves_an_authorization_and_its_lost_capture(example):
+    body = """
+        def run():
+            seat = post("/seats")
+            try:
+                pay()
+            except Exception:
+                undo(f"/seats/{seat}/cancel")
+                raise
+    """
+    plan = "--saga-plan=shop.post_payments_capture.1=lost,shop.post_seats_cancel.1=503"
+    with_payments(example, body).run("--saga-audit", "test_app.py::test_run", plan).says("0 problems")
+
+
+@pytest.mark.parametrize(("refunded", "is_stray"), [("payment_999", True), ("payment_1", False)])
+def test_a_refund_with_an_unknown_id_is_meant_for_the_capture(example, refunded, is_stray):
+    body = f"""
+        def run():
+            pay()
+            try:
+                post("/seats")
+            except Exception:
+                undo("/payments/{refunded}/refund")
+                raise
+    """
+    ran = with_payments(example, body).run(*AUDIT).audited(sites=3)
+    assert ("[ineffective-compensation]" in ran.output) == is_stray, ran.output
+
+
+def test_the_failures_of_a_repeated_call_are_told_apart(example):
+    body = """
+        def run():
+            seat = post("/seats")
+            try:
+                post("/authorizations")
+            except Exception:
+                undo(f"/seats/{seat}/cancel")
+                raise
+            post("/authorizations")
+    """
+    ran = with_payments(example, body).run(*AUDIT, "-v")
+    ran.shows(r"stays\s+if\s+shop.post_authorizations\s+#2\s+fails")

@@ -10,7 +10,13 @@ from sagaproof._inference.guesses import ServiceGuess, WriteGuess
 from sagaproof._inference.recorded_rows import RecordedConsequences
 from sagaproof._inference.recording import REJECTION, RecordedRequest, Recording, Run
 from sagaproof._inference.request_kinds import is_upsert, shows_creation
-from sagaproof._inference.undos import guess_restore, guess_routine_undo, guess_seen_undo, new_ids
+from sagaproof._inference.undos import (
+    guess_replaced,
+    guess_restore,
+    guess_routine_undo,
+    guess_seen_undo,
+    new_ids,
+)
 from sagaproof._inference.write_watcher import is_plain_read
 from sagaproof._intercept.failures.evidence import OF_SUITE
 from sagaproof._intercept.function_calls import evidence_for
@@ -39,6 +45,7 @@ def guess_services(recording: Recording) -> dict[str, ServiceGuess]:
         write = services[call.address].write_of(call) if call.is_write else None
         if write is not None:
             guess_routine_undo(call, calls[index + 1 :], write)
+            guess_replaced(call, calls[:index], services[call.address])
             write.comment = write.comment or _why_no_pivot(call, recording)
         if write is not None and not write.comment:
             _guess_pivot(call, write, is_last=write is last)

@@ -81,6 +81,17 @@ def guess_restore(call: RecordedRequest, earlier: Sequence[RecordedRequest], ser
         write.comment = "this update was made again with other values after a failure"
 
 
+def guess_replaced(call: RecordedRequest, earlier: Sequence[RecordedRequest], service: ServiceGuess) -> None:
+    """If a capture has the undo of its authorization, declare that one call of that undo serves both."""
+    write = service.write_of(call)
+    if write is None or "undo" not in write.options:
+        return
+    for one in earlier:
+        first = service.write_of(one) if _replaces(call, one) else None
+        if first is not None and first is not write and first.options.get("undo") == write.options["undo"]:
+            write.options["replaces"] = service.route_of(one)
+
+
 def _removes_by_handle(call: RecordedRequest, write: RecordedRequest) -> bool:
     """Whether a call such as `worker.remove()` removes what a write has created, without naming it."""
     is_bare = (
@@ -108,6 +119,8 @@ def _has_stray_id(call: RecordedRequest, write: RecordedRequest, earlier: Sequen
     """Whether a request would undo a creation, but for an id that no earlier call has taken or returned."""
     named = list((Route.parse(call.route).match(call.request.target.method, call.path) or {}).values())
     collection = nouns_of(write.route.rstrip("/").rpartition("/")[2])
+    if any(_replaces(write, one) for one in earlier):
+        collection = nouns_of(write.route)  # `POST /payments/7/capture` makes a payment of an authorization
     if not named or not is_undo(call.route) or not collection & nouns_of(call.route):
         return False
     own = dict(returned_values(write)).get("id")

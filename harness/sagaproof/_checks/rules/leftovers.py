@@ -151,11 +151,18 @@ def skipped_undo(trial: Trial, trials: Trials) -> Iterator[Harm]:
         if _has_sent_undo(step, trial, other):
             continue
         says = (
-            f"{step.name} stays if {failed.name} fails ({trial.fault.name}), although the code undoes it if "
-            f"{other.failed.name} fails ({other.fault.name})"
+            f"{step.name} stays if {_failure_of(trial)}, although the code undoes it if {_failure_of(other)}"
         )
         yield Harm(step, says, _why_no_undo(step, trial, trials), ordering_place(step, failed))
         return
+
+
+def _failure_of(trial: Trial) -> str:
+    """Describe a fault. A loop makes the same call several times, so a later one has its number."""
+    failed = trial.failed
+    number = 1 + sum(step.name == failed.name for step in trial.before)
+    name = f"{failed.name} #{number}" if number > 1 else failed.name
+    return f"{name} fails ({trial.fault.name})"
 
 
 def _is_held_back(trial: Trial, trials: Trials) -> bool:
