@@ -129,6 +129,19 @@ def test_first_stated_value(text, value):
 
 
 @pytest.mark.parametrize(
+    ("text", "values"),
+    [
+        ("must be real number, not str", [100]),
+        ("must be real number, not dict", [100]),
+        ("priority must be low or high, got 'urgent'", ["low", "high"]),
+        ("Expected a date, not 'x'. Use YYYY-MM-DD", ["2026-02-02"]),
+    ],
+)
+def test_the_rejected_value_is_not_asked_for(text, values):
+    assert stated_values(text) == values
+
+
+@pytest.mark.parametrize(
     "label_of", [lambda one: one["name"], lambda one: one["title"], lambda one: one.get("title", "")]
 )
 def test_object_that_the_tool_seeks_in_a_list_is_found(label_of):

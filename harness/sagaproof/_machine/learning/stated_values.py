@@ -32,6 +32,8 @@ _INTRODUCED: Final = re.compile(
     r"[,:]?\s*[\[({]?(?=(?P<values>[^\n;:()\[\]{}]+(?::\d\d)*))",
     re.IGNORECASE,
 )
+_REJECTED: Final = re.compile(r",\s*(?:not|got) [^\s,;]+")
+"""The value that was given, as in `must be real number, not str`."""
 _SEPARATOR: Final = re.compile(r",\s*(?:or\s+)?|\s+or\s+|\s*\|\s*")
 _NUMBER: Final = r"(-?\d+)(?:\.\d+)?"
 _BOUNDS: Final = (
@@ -66,7 +68,7 @@ def stated_values(text: str, *, is_end: bool = False) -> list[Any]:
 
     Times are in the future, whatever an example says. The one that `is_end` of a period is after the others.
     """
-    text = text[:_TEXT_MAX]
+    text = _REJECTED.sub(".", text[:_TEXT_MAX])
     return list(unique([*stated_times(text, is_end=is_end), *_listed(text), *_limits(text), *_kinds(text)]))
 
 
