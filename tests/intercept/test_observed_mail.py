@@ -2,7 +2,8 @@
 
 import asyncio
 import smtplib
-from contextlib import suppress
+import warnings
+from contextlib import contextmanager, suppress
 
 import aiosmtplib
 import django.conf
@@ -10,6 +11,7 @@ import pytest
 import requests
 import responses
 from django.core import mail
+from django.test.utils import override_settings, setup_test_environment, teardown_test_environment
 from tests.intercept import failing_servers
 from tests.intercept.support import explored, findings
 from tests.messages import raises_message
@@ -32,8 +34,10 @@ def outbox(monkeypatch):
 
 
 def by_django(_port=None, *, fail_silently=False):
-    connection = mail.get_connection(LOCMEM, fail_silently=fail_silently)
-    return mail.send_mail("Receipt", "Thank you", "a@shop.test", ["b@shop.test"], connection=connection)
+    # Django 6.1 deprecates this call. Its warnings about what sagaproof reads must remain errors.
+    with warnings.catch_warnings(action="ignore"):
+        backend = mail.get_connection(LOCMEM, fail_silently=fail_silently)
+    return backend.send_messages([mail.EmailMessage("Receipt", "Thank you", "a@shop.test", ["b@shop.test"])])
 
 
 def by_smtplib(port):
@@ -130,6 +134,41 @@ def test_fail_silently_returns_zero(fault):
 
     explored(lambda: quietly(), f"smtp.send.1={fault}", saga=quietly, systems=[MAIL])  # noqa: PLW0108
     assert set(sent) == {0, 1}
+
+
+@contextmanager
+def named_mailer(**options):
+    """Configure a mailer for production, and let Django replace it as its test runner does."""
+    if not hasattr(mail, "mailers"):
+        pytest.skip("Django has MAILERS from 6.1 on")
+    with override_settings(MAILERS={"receipts": {"OPTIONS": {"host": "smtp.shop.test", **options}}}):
+        setup_test_environment()
+        try:
+            yield
+        finally:
+            teardown_test_environment()
+            mail.outbox = []  # Django has deleted it, and the fixture is about to
+
+
+def by_mailer(_port=None):
+    mail.send_mail("Receipt", "Thank you", "a@shop.test", ["b@shop.test"], using="receipts")
+
+
+def test_a_named_mailer_raises_the_injected_error():
+    def run(handled):
+        test = shop_test(by_mailer, None, handled)
+        return findings(explored(test, "smtp.send.1=422", saga=hold_and_mail, systems=[SHOP, MAIL]))
+
+    with named_mailer():
+        assert "no-silent-residue smtp.send.1=422" in run(KeyError)
+        assert not run(smtplib.SMTPDataError)
+
+
+@pytest.mark.parametrize(("options", "would_hang"), [({}, True), ({"timeout": 5}, False)])
+def test_a_named_mailer_has_the_timeout_of_its_options(options, would_hang):
+    with named_mailer(**options):
+        campaign = explored(lambda: by_mailer(), "smtp.send.1=timeout", saga=by_mailer, systems=[MAIL])  # noqa: PLW0108
+    assert any("would wait forever" in str(note) for note in campaign.notes) == would_hang
 
 
 def test_undeclared_mail_is_a_note():

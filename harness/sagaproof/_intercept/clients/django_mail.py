@@ -6,6 +6,7 @@ import sys
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial
+from inspect import getattr_static
 from types import ModuleType
 from typing import Any
 
@@ -33,10 +34,31 @@ def _send(deliver: Callable[[], int], backend: Any, message: Any) -> int:
     if handler is None:
         return deliver()
     fields = {"subject": str(message.subject), "body": str(message.body)}
-    timeout = getattr(sys.modules["django.conf"].settings, "EMAIL_TIMEOUT", None)
-    outcome, call = handler.handle(mail_request(deliver, recipients, fields, timeout))
+    outcome, call = handler.handle(mail_request(deliver, recipients, fields, _timeout(backend)))
     if isinstance(outcome, Response) and outcome.status < 400:
         return 1
-    if getattr(backend, "fail_silently", False):
+    if _fails_silently(backend):
         return 0
     raise tagged(smtplib_error(FailedCall(outcome, MAIL_SEND)), call)
+
+
+# From Django 6.1 on, reading `settings.EMAIL_TIMEOUT` or `backend.fail_silently` gives a deprecation warning.
+# Under `-W error`, the user's code would get that exception in place of the injected one.
+def _timeout(backend: Any) -> object:
+    """Return the timeout that the backend has in production."""
+    alias = getattr(backend, "alias", None)
+    mailers = _mailers_before_tests()
+    if alias in mailers:
+        return mailers[alias].get("OPTIONS", {}).get("timeout")
+    settings = sys.modules["django.conf"].settings
+    return getattr(vars(settings).get("_wrapped"), "EMAIL_TIMEOUT", None)
+
+
+def _mailers_before_tests() -> dict[Any, Any]:
+    """Return the setting `MAILERS` with its options, which Django's test runner removes."""
+    state = getattr(sys.modules.get("django.test.utils"), "_TestState", None)
+    return getattr(getattr(state, "saved_data", None), "mailers", {})
+
+
+def _fails_silently(backend: Any) -> bool:
+    return bool(getattr_static(backend, "fail_silently", getattr(backend, "_fail_silently", False)))
