@@ -26,7 +26,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       # .ci/run installs Temporal and actionlint with it.
       - uses: mamba-org/setup-micromamba@v3
         with:

@@ -1,6 +1,7 @@
 """`world.mount`: a fake on the test's own respx router."""
 
 import asyncio
+import inspect
 import json
 import socket
 from contextlib import contextmanager
@@ -418,7 +419,7 @@ def explored_test(saga, arrange, *, is_named=False, **options):
             return await saga()
 
     options = {"level": "strict", "faults": 1, **({"saga": saga} if is_named else {}), **options}
-    body = test_async if asyncio.iscoroutinefunction(saga) else test
+    body = test_async if inspect.iscoroutinefunction(saga) else test
     return explore(systems=["billing", "crm", rest(DESK)], **options)(body)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
@@ -21,7 +21,7 @@ def failure_part(
     row: Row, sites: PathShortener, replay: str, *, script: str = OPAQUE.name, action: str = ""
 ) -> FailurePart:
     """Convert the row of one run."""
-    fields = row._asdict() | {"plan": str(row.plan), "site": one_line(sites.short(row.site))}
+    fields: dict[str, Any] = row._asdict() | {"plan": str(row.plan), "site": one_line(sites.short(row.site))}
     fields["warnings"] = tuple(one_line(sites.short(text)) for text in row.warnings)
     if row.second is not None:
         fields["second"] = SecondAttemptPart(**row.second._asdict())

@@ -178,7 +178,7 @@ class ImportWatcher(MetaPathFinder):
 
 class _ReportingLoader(Loader):
     def __init__(self, loader: Loader, report: Callable[[ModuleType], None]) -> None:
-        self._loader = loader
+        self._loader: Any = loader
         self._report = report
 
     def __getattr__(self, name: str) -> Any:

@@ -39,7 +39,7 @@ class AwsBatch(NamedTuple):
             return {**output, self.results: read_path(rest, self.batch.path)}
         refused = [entry for _, entry in self.batch.entries(rest)]
         if self.style == "positional":
-            results = [*output.get(self.results, ()), *({} for _ in range(accepted))][:accepted]
+            results: list[Any] = [*output.get(self.results, ()), *({} for _ in range(accepted))][:accepted]
             results += [{"ErrorCode": "InternalFailure", "ErrorMessage": _MESSAGE} for _ in refused]
             return {
                 **output,

@@ -123,7 +123,13 @@ def _items(reply: Reply) -> Iterator[Json]:
 
 
 def _events(response: Json) -> Iterator[Json]:
-    started = {**response, "status": "in_progress", "incomplete_details": None, "output": [], "usage": None}
+    started: Json = {
+        **response,
+        "status": "in_progress",
+        "incomplete_details": None,
+        "output": [],
+        "usage": None,
+    }
     yield {"type": "response.created", "response": started}
     yield {"type": "response.in_progress", "response": started}
     for index, item in enumerate(response["output"]):

@@ -173,7 +173,8 @@ def _tools(campaign: Campaign) -> tuple[ToolAnswers, ...]:
 
 def _tool_part(tool: ToolAnswers) -> ToolPart:
     answers = {name: answer for name, answer in tool._asdict().items() if name != "rows"}
-    return ToolPart(**answers | {"name": one_line(tool.name)})
+    answers["name"] = one_line(tool.name)
+    return ToolPart(**answers)
 
 
 def check_state(violated: int, held: int, *, applies: bool) -> CheckState:

@@ -117,7 +117,7 @@ async def _open_case(config: Config, request: Json) -> Json:
 
 
 async def _ask(callback: Callable[..., Any], convert: Callable[[Any], Any], request: Json) -> Json:
-    fields = request | {"done": tuple(Step(**step) for step in request["done"])}
+    fields: Json = request | {"done": tuple(Step(**step) for step in request["done"])}
     return {"value": convert(await _call(callback, PivotView(**fields)))}
 
 
