@@ -24,6 +24,7 @@ from weakref import WeakKeyDictionary, ref
 
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.active_run import ActiveRun, run_of_thread
+from sagaproof._sandbox.asyncio_compat import outside_loop
 from sagaproof._sandbox.call_sites import stacks
 from sagaproof._sandbox.cpu_time import PollingClock, cpu_times
 from sagaproof._sandbox.idle_threads import is_blocked, is_idle
@@ -267,6 +268,20 @@ class _JobFuture(Future[Any]):
             return super().exception(timeout)
         finally:
             self.done()
+
+    def _get_snapshot(self) -> Any:
+        """From Python 3.15 on, asyncio reads the outcome here, and calls neither `result` nor `exception`."""
+        self.done()
+        return vars(Future)["_get_snapshot"](self)
+
+    def add_done_callback(self, fn: Callable[[Future[Any]], object]) -> None:
+        """Make a task that awaits the job suspend, even if the job has ended already.
+
+        Recent releases of asyncio pass the result on at once if they find their loop running. The speed of a
+        thread would then decide the order of the tasks.
+        """
+        with nullcontext() if self.job.loop is None else outside_loop():
+            super().add_done_callback(fn)
 
     def cancel(self) -> bool:
         self.job.is_abandoned = self.job.loop is not None

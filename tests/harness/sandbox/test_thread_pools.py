@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import threading
 import time
 from collections.abc import Iterator
@@ -124,3 +125,20 @@ def test_an_idle_pool_works_after_a_fork(pool: ThreadPoolExecutor) -> None:
     in_child(lambda _: pool.submit(bytes, 2).result(), 30, answers.append, [])
     assert answers == [b"\0\0"]
     assert pool.submit(bytes, 1).result() == b"\0"
+
+
+def test_a_task_suspends_for_a_job_that_has_ended_already(virtual: VirtualTime) -> None:
+    order = []
+
+    async def two_steps(name):
+        for step in (1, 2):
+            await asyncio.to_thread(order.append, f"{name}{step}")
+
+    async def both():
+        await asyncio.gather(two_steps("a"), two_steps("b"))
+
+    virtual.begin(Clock(), ignore)
+    with thread_pools.lockstep():  # in which each job ends before `submit` returns
+        asyncio.run(both())
+
+    assert order == ["a1", "b1", "a2", "b2"]
