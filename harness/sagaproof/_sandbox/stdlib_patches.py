@@ -62,7 +62,10 @@ def _is_own_use(frame: FrameType | None, name: str) -> bool:
 
 def _names(caller: CodeType, callee: CodeType) -> bool:
     """Whether the source of a function says that it calls another one, or the class of that."""
-    if callee.co_name in {"__enter__", "__exit__", "__next__"} or callee.co_flags & inspect.CO_GENERATOR:
+    is_special = callee.co_name.startswith("__") and callee.co_name.endswith("__")
+    if is_special and callee.co_name not in {"__call__", "__init__", "__new__"}:
+        return True  # syntax calls it, as `with lock:` or `{path: text}` does
+    if callee.co_flags & inspect.CO_GENERATOR:
         return True  # a `with` or a `for` resumes it
     return any(part in caller.co_names for part in callee.co_qualname.split("."))
 

@@ -87,8 +87,9 @@ def _unpatched() -> Iterator[None]:
         ]
     with ExitStack() as restore:
         for module, name, original in originals:
-            restore.callback(setattr, module, name, getattr(module, name))
-            setattr(module, name, original)
+            names = vars(module)  # `getattr` would hide a test's mock from sagaproof, so it would be lost
+            restore.callback(names.__setitem__, name, names[name])
+            names[name] = original
         yield
 
 
