@@ -405,7 +405,9 @@ def executed_lines(project, *options, code=0, passed):
 
 @pytest.mark.integration
 @pytest.mark.parametrize("option", ["--cov-context=test", "-n1", "--cov-branch"])
-def test_faulted_runs_add_no_coverage(example, option):
+def test_faulted_runs_add_no_coverage(example, option, monkeypatch):
+    if option == "--cov-context=test":
+        monkeypatch.setenv("COVERAGE_CORE", "ctrace")  # the default core of Python 3.14 has no contexts
     project = project_with(example, "print('failed')")
     audited = executed_lines(project, option, "--saga-audit", passed=1)
     assert audited == executed_lines(project, option, passed=1)
