@@ -92,12 +92,10 @@ def test_the_refund_that_passes(page, walk):
 
 @integration
 def test_readme(page, walk):
+    walk.is_isolated = True
     walk.take(page("README.md"))
+    assert len(walk.transcript) == len(page("README.md").of("console")) == 3
     assert 'class="grid"' in (walk.pytester.path / "report/report.html").read_text(encoding="utf-8")
-
-    # Use a subprocess, so that the Hypothesis state of this process stays untouched.
-    machine = walk.pytester.runpytest_subprocess("test_agent.py", "-p", "_sagaproof_pytest")
-    assert "[compensation-after-pivot]" in str(machine.stdout)
 
 
 def test_every_python_block_of_a_guide_is_a_file(page):

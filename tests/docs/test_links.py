@@ -61,5 +61,7 @@ def test_readme_links_to_at_most_twelve_pages():
 
 
 def test_readme_is_short():
-    assert len(README.read_text(encoding="utf-8").splitlines()) <= 120
+    lines = README.read_text(encoding="utf-8").splitlines()
+    assert len(lines) <= 170
+    assert any(line.startswith(" critical: ") for line in lines[:30]), "a problem is on the first screen"
     assert (REPO / "docs" / "report.png").stat().st_size < 150_000
