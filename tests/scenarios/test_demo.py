@@ -4,15 +4,23 @@ from sagaproof._report.json_file import from_json
 from sagaproof_scenarios import demo
 
 
-def test_the_mail_fails_and_the_invoice_stays(tmp_path, capsys):
+def test_it_shows_a_problem_and_a_pass_of_a_saga_and_of_a_machine(tmp_path, capsys):
     assert demo.main([str(tmp_path)]) == 0
 
-    naive, correct = from_json((tmp_path / "report.json").read_text(encoding="utf-8")).scenarios
+    printed = capsys.readouterr().out
+    report = from_json((tmp_path / "report.json").read_text(encoding="utf-8"))
+    naive, correct, naive_agent, correct_agent = report.scenarios
     (problem,) = naive.problems
     assert problem.id == "silent-compensation-failure"
     assert problem.example.plan == "billing.delete_invoice.1=503,mail.send.1=503"
     assert correct.status == "clean"
-    assert problem.example.replay in capsys.readouterr().out
+    assert problem.example.replay in printed
+
+    shrunk = naive_agent.problems[0].example
+    assert (shrunk.origin, shrunk.plan) == ("shrunk", "billing.reverse_credit.1=503")
+    assert "> agent, step 1: issue_credit" in printed
+    assert "> agent, step 2" not in printed
+    assert printed.count("✔") == correct_agent.cells.held == correct_agent.cells.coverable > 0
 
 
 def test_the_demo_fails_on_an_unexpected_status(monkeypatch):
