@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from typing import Final, NamedTuple
 
-from sagaproof._checks.analysis.compensations import undos_for
+from sagaproof._checks.analysis.compensations import all_undos, undos_for
 from sagaproof._checks.analysis.crash import crash_after
 from sagaproof._checks.analysis.uncertainty import failed_at, in_doubt, is_found, pivot_calls
 from sagaproof._checks.fate.derive import fates_of
@@ -153,6 +153,22 @@ class Case:
         """Whether the saga gave up at such an update without compensating anything."""
         return self.may_undo_be_step() and self.skipped is not None and not self.history.undo_calls
 
+    def has_rollback_raised(self) -> bool:
+        """Whether the saga ended as it does if the error of a compensation escapes its rollback."""
+        return self.history.claim in {Claim.RAISED, Claim.COMPLETED}
+
+    def has_rollback_gone_on(self) -> bool:
+        """Whether the saga got over the failed compensations, and went on towards this step.
+
+        In `assign; credit; hold; void -> 409; reverse`, the failed `void` is not why `assign` stays.
+        """
+        last = self.history.undo_calls[-1] if self.history.undo_calls else None
+        if last is None or not last.ok or last.undoes is None or last.undoes.call is None:
+            return False
+        failed = (undo for undo in all_undos(self.history) if not undo.ok)
+        is_after_failures = all(failed_at(undo) < last.started for undo in (self.cause(), *failed))
+        return is_after_failures and last.undoes.call > self.fate.effect.call
+
     def is_logged_and_may_stay(self) -> bool:
         """Whether the effect only needs a report, and one was made."""
         is_handed_over = self.fate.reason is Reason.ROLLBACK_STOPPED and bool(self.history.cases)
@@ -270,8 +286,8 @@ STEPS: Final = (
     Row(_ANY, Case.has_crashed_after_step, _M.FORGOTTEN_AFTER_CRASH, Case.step, (_M.MISSING_COMPENSATION,),
         ((lambda case: not case.step().ok, _M.UNKNOWN_OUTCOME),
          (lambda case: not all(undo.ok for undo in case.history.undo_calls), _SILENT))),
-    Row({_R.ROLLBACK_STOPPED}, lambda case: case.history.claim in {Claim.RAISED, Claim.COMPLETED},
-        _M.ROLLBACK_STOPS, Case.cause, (_SILENT,)),
+    Row({_R.ROLLBACK_STOPPED}, Case.has_rollback_gone_on, _M.MISSING_COMPENSATION, Case.step),
+    Row({_R.ROLLBACK_STOPPED}, Case.has_rollback_raised, _M.ROLLBACK_STOPS, Case.cause, (_SILENT,)),
 
     # It can only be escalated, like an irreversible call whose fence failed.
     Row({_R.UNDO_FAILED}, _always, _M.MISSING_ESCALATION, Case.step, _NOTHING_REPORTED),
@@ -326,6 +342,9 @@ def cause_in(rows: tuple[Row, ...], case: Case, causes: Causes) -> Cause:
     is_failed_read = fate.reason is Reason.UNDO_FAILED and not call.operation.writes
     if is_failed_read or (rows is COMMITS and row.at is not Case.step and row.mistake is not _SILENT):
         cause = cause.showing(causes.left_behind(fate))
+    elif row.when is Case.has_rollback_gone_on and case.has_rollback_raised():
+        # A `finally` block may have made the last compensation, so the rollback may still have stopped.
+        cause = cause.showing(causes.at(Mistake.ROLLBACK_STOPS, case.cause()))
     elif row.mistake is Mistake.LATE_EFFECT and case.step().sets_fields:
         # Its restore came first and changed nothing, so the saga might as well have made none.
         cause = cause.showing(causes.at(Mistake.UNKNOWN_OUTCOME, case.step()))

@@ -71,6 +71,10 @@ JOURNAL_FAULTS = {
         (status("solved", "c1"), BOUNCE._replace(if_failed=IfFailed.GO_ON)),
         "journal.append.5=write-fails",
     ),
+    "a fence cannot be recorded, and its repetition after a crash needs retries": (
+        (BOUNCE._replace(if_failed=IfFailed.GO_ON),),
+        "journal.append.3=disk-full,mail.undo_send.2@1=503/4",
+    ),
 }
 
 

@@ -105,13 +105,14 @@ def _existed(history: History, call: Call, before: int) -> bool:
 
 
 def _repetitions(history: History, empty_undo: _EmptyUndo) -> int:
+    """Count the attempts that were made although the saga knew that there was nothing to undo."""
     call = empty_undo.call
     return sum(
         1
         for other in history.calls
         if history.same_request(other, call)
         for arrival in other.arrivals
-        if arrival.position > empty_undo.position
+        if _was_known(history, empty_undo, arrival.position)
     )
 
 

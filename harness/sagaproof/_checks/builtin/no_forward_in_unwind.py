@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from sagaproof._checks.analysis.clean_ups import is_clean_up
 from sagaproof._checks.analysis.uncertainty import is_found
+from sagaproof._checks.analysis.unusual_steps import unusual_steps
 from sagaproof._checks.analysis.wording import call_at, effect_text, reported
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.fate.derive import fates_of
@@ -82,7 +83,10 @@ def _forward_since(history: History, began: int) -> Iterator[Call]:
 
 def _is_all_done_again(history: History) -> bool:
     taken_back = [e for e in history.effects if e.undoes is None and history.is_undone(e)]
-    return all(history.net[history.meaning(effect)] for effect in taken_back)
+    # `charge(card) -> 422; charge(wallet); refund(wallet); charge(card)` no longer needs its fallback.
+    has_usual_effects = not (history.twin or history).net - history.net
+    needless = {step.index for step in unusual_steps(history)} if has_usual_effects else set()
+    return all(history.net[history.meaning(effect)] for effect in taken_back if effect.call not in needless)
 
 
 def _left_by(history: History, call: Call, began: int) -> Iterator[Effect]:

@@ -49,6 +49,17 @@ def harmless_value(history: History, effect: Effect) -> Call | None:
     return None
 
 
+def is_overtaken(history: History, effect: Effect) -> bool:
+    """Return whether a later call had set a field of an update by the time that the update arrived."""
+    fields = {change.field for change in history.calls[effect.call].first.sets}
+    for call in history.calls[effect.call + 1 :]:
+        if call.started < history.applied_at[effect.id] and any(
+            one.field in fields for one in call.first.sets
+        ):
+            return True
+    return False
+
+
 def outcome_of_reactions(history: History, effect: Effect) -> FieldReason | None:
     """Explain an update or a commit by what the saga wrote to its fields after the failure, if anything."""
     is_commit = history.operations[effect.full].is_commit

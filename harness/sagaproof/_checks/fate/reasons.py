@@ -19,7 +19,7 @@ from sagaproof._checks.analysis.fallbacks import Fallback, fallbacks_of
 from sagaproof._checks.analysis.other_writers import overwrites
 from sagaproof._checks.analysis.responses import is_nothing_to_undo
 from sagaproof._checks.analysis.uncertainty import failed_at, found_at, in_doubt, may_have_passed, pivot_calls
-from sagaproof._checks.fate.fields import harmless_value, outcome_of_reactions
+from sagaproof._checks.fate.fields import harmless_value, is_overtaken, outcome_of_reactions
 from sagaproof._checks.fate.ineffective_undos import (
     is_always_rejected,
     is_invalid_request,
@@ -191,7 +191,7 @@ def _own_reaction(history: History, effect: Effect) -> Why | None:
     if call.phase is not Phase.UNDO:
         return None
     # The restore of `solved` to `pending` times out, that to `open` succeeds, and then the first arrives.
-    if history.is_late(effect):
+    if history.is_late(effect) and is_overtaken(history, effect):
         return _unknown_outcome(call)._replace(reason=Reason.UNDO_FAILED)
     if effect.undoes is None and any(one.by.id == effect.id for one in overwrites(history)):
         return Why(Reason.OVERWROTE, call, call.started)
