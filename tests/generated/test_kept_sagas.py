@@ -89,6 +89,36 @@ KEPT = {
         driver="agent-stops",
         backend="mocks",
     ),
+    "a_rollback_that_goes_on_after_a_failed_undo_has_not_stopped": saga(
+        "assign_ticket=cy issue_credit=1200 capture_payment=500",
+        "missing-one",
+        target="assign_ticket",
+        structure="nested",
+        ending="raise-new",
+    ),
+    "a_late_restore_that_nothing_has_overtaken_has_not_failed": saga(
+        "assign_ticket=bo assign_ticket=cy issue_credit=500",
+        "order-oldest-first",
+        "standard",
+        retry="loop-blanket",
+        ending="raise-new",
+        driver="agent-stops",
+        backend="respx",
+    ),
+    "a_second_delivery_does_not_need_the_fallback_of_the_first": saga(
+        "charge=500 assign_ticket=cy",
+        level="standard",
+        ending="raise-new",
+        driver="agent-tells",
+        rejection="falls-back",
+    ),
+    "the_error_of_a_retried_restore_is_not_that_of_an_equal_step": saga(
+        "assign_ticket=bo issue_credit=500 create_draft=Thanks assign_ticket=ada",
+        "order-by-name",
+        retry="loop",
+        ending="raise-new",
+        rejection="falls-back",
+    ),
 }
 
 

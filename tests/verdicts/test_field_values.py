@@ -2,11 +2,12 @@
 
 import logging
 import sqlite3
-from contextlib import closing, suppress
+from contextlib import closing, nullcontext, suppress
 from unittest.mock import Mock
 
 import httpx
 import pytest
+import requests
 import respx
 from tests.campaigns import explored, fixes_of, problems, text_of
 
@@ -469,3 +470,43 @@ def test_a_step_that_sets_the_first_value_again_is_undone_in_its_turn(is_in_orde
 
     result = on_press(saga, "press.start.1=422")
     assert problems(result) == expected, text_of(result)
+
+
+class ApiError(Exception):
+    """As in many SDKs, it has the response too, so that one failure is twice in the chain."""
+
+    def __init__(self, response):
+        self.response = response
+
+
+@pytest.mark.parametrize("attempts", [1, 3])
+@pytest.mark.parametrize("client", [httpx, requests], ids=["httpx", "requests"])
+@pytest.mark.parametrize(("is_raised", "expected"), [(True, set()), (False, {"silent-compensation-failure"})])
+def test_only_its_own_error_reports_a_restore_that_equals_a_failed_step(
+    is_raised, expected, client, attempts
+):
+    def set_status(status, key):
+        url, headers = "https://crm.test/tickets/9104/status", {"Idempotency-Key": key}
+        for _ in range(attempts):
+            response = client.put(url, json={"status": status}, headers=headers, timeout=5)
+            if response.status_code == 200:
+                return
+        try:
+            response.raise_for_status()
+        except (httpx.HTTPStatusError, requests.HTTPError) as error:
+            raise ApiError(response) from error
+
+    @explore(level="basic")
+    def review(world):
+        world.crm.add_ticket("9104", status="open")
+        set_status("pending", "step-1")
+        world.direct.crm.add_note(ticket_id="9104", text="Reviewed")
+        try:
+            set_status("open", "step-2")
+        except ApiError:
+            world.direct.crm.delete_note(note_id="note_1")
+            with nullcontext() if is_raised else suppress(ApiError):
+                set_status("open", "undo-1")
+            raise
+
+    assert problems(explored(review, "crm.set_ticket_status.2=503/all")) == expected

@@ -9,7 +9,7 @@ from enum import Enum
 from types import TracebackType
 from typing import Any, Final
 
-from sagaproof._model.claim import CALL_HEADER, Claim, Ending, ErrorLink
+from sagaproof._model.claim import CALL_HEADER, CallTag, Claim, Ending, ErrorLink
 from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._wire.normalize import is_mock
 from sagaproof._words import is_redirect
@@ -139,13 +139,20 @@ def error_links(error: BaseException) -> tuple[ErrorLink, ...]:
         if id(current) in seen:
             continue
         seen.add(id(current))
-        links.append(ErrorLink(type(current).__name__, _text_of(current), _call_of(current)))
+        links.append(_link_of(current))
         if isinstance(current, BaseExceptionGroup):
             waiting.extend(current.exceptions)
         earlier = _context_of(current) if current.__cause__ is None else current.__cause__
         if earlier is not None:
             waiting.append(earlier)
     return tuple(links)
+
+
+def _link_of(error: BaseException) -> ErrorLink:
+    name, text, call = type(error).__name__, _text_of(error), _call_of(error)
+    if call is None:
+        return ErrorLink(name, text, None)
+    return ErrorLink(name, text, int(call), CallTag.of(call).attempt)
 
 
 def _context_of(error: BaseException) -> BaseException | None:
@@ -215,7 +222,7 @@ def _mark_in_headers(owner: object) -> int | None:
         untyped: Any = owner
         headers = owner["ResponseMetadata"]["HTTPHeaders"] if isinstance(owner, dict) else untyped.headers
         mark = None if is_mock(headers) else headers.get(CALL_HEADER)  # its call would be intercepted
-        return int(mark) if isinstance(mark, str) else None
+        return CallTag.parse(mark) if isinstance(mark, str) else None
     except Exception:  # noqa: BLE001  # it may be any object, and most have no headers
         return None
 

@@ -8,6 +8,7 @@ from typing import Final
 
 from sagaproof._inject.logical_calls import LogicalCall
 from sagaproof._inject.process import Process
+from sagaproof._model.claim import CallTag
 from sagaproof._model.event import Responded
 from sagaproof._model.fault import Fault, Observed
 from sagaproof._world.world import World
@@ -43,14 +44,14 @@ class AttemptCalls:
         self._restart = process.restarts
         self._end_fault = end_fault
         self._faulted: LogicalCall | None = None
-        self._unconfirmed: list[int] = []
+        self._unconfirmed: list[CallTag] = []
         self._successes: list[int] = []
         """The positions in the log of the responses to its successful writes."""
         self._abandoned_as: Observed | None = None
         self._is_cut_off = False
 
     @property
-    def failed_call(self) -> int | None:
+    def failed_call(self) -> CallTag | None:
         """The last call that the saga has not seen succeed. The failure of the attempt is linked to it."""
         return self._unconfirmed[-1] if self._unconfirmed else None
 
@@ -72,7 +73,7 @@ class AttemptCalls:
     def note_call(self, call: LogicalCall, fault: Fault | None) -> None:
         """Record the arrival of a call."""
         self.count += 1
-        self._unconfirmed.append(call.index)
+        self._unconfirmed.append(CallTag(call.index, call.attempts))
         if fault is not None:
             self.fault, self._faulted = fault, call
 
@@ -102,7 +103,7 @@ class AttemptCalls:
             response = self._log[position]
             assert isinstance(response, Responded)
             self._log[position] = _unseen(response, how)
-            self._unconfirmed.insert(0, response.call)
+            self._unconfirmed.insert(0, CallTag(response.call, response.point.attempt))
         self._successes.clear()
 
     def end_fault(self) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple, Protocol
 
 from sagaproof._inject.logical_calls import LogicalCall
+from sagaproof._model.claim import CallTag
 from sagaproof._model.event import Event
 from sagaproof._model.fault import Fault, Observed
 from sagaproof._model.operation import Operation
@@ -32,6 +33,11 @@ class Reply(NamedTuple):
     """Whether it is the response that the service stored under the idempotency key."""
     is_error_page: bool = False
     """Whether a proxy has sent it, so that it has neither the format nor the headers of the service."""
+
+    @property
+    def tag(self) -> CallTag:
+        """The tag for the exception or the response that the caller gets."""
+        return CallTag(self.call, self.point.attempt)
 
 
 class Admission(NamedTuple):

@@ -141,7 +141,7 @@ def result_or_raise(reply: Reply, error_for: ErrorFor | None = None) -> Any:
         error = error_for(reply.status or 0)
     else:
         error = _exception(reply)
-    raise tagged(error, reply.call)
+    raise tagged(error, reply.tag)
 
 
 def _exception(reply: Reply) -> Exception:

@@ -513,9 +513,9 @@ class Dispatcher:
             # A server that is installed as a package has no line of the user on its stack.
             _note(self.would_hang, caller_site() or call.target.host)
         if reply.learnt in REDIRECTS:
-            return Result(see_other(call.target, reply), reply.call)
+            return Result(see_other(call.target, reply), reply.tag)
         try:
-            return Result(outcome_of(reply, call.found.dialect), reply.call)
+            return Result(outcome_of(reply, call.found.dialect), reply.tag)
         except Exception as error:
             self._blame_dialect(call.found, error)
             raise

@@ -309,7 +309,7 @@ class _Service:
     def _result(self, reply: Reply, request: Request, call: FunctionCall) -> Any:
         __tracebackhide__ = True
         adjust = partial(self._dispatcher.client_for, self._system)
-        result = call.result(outcome_of(reply, self._system), request.target, reply.call, adjust)
+        result = call.result(outcome_of(reply, self._system), request.target, reply.tag, adjust)
         return self._adopt(result, (*request.target.path.split("."), CALL))
 
     def watch(self, name: str, instance: object, call: FunctionCall) -> Any:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Self
 
 CALL_HEADER: Final = "x-sagaproof-call"
-"""The response header with the number of a failed call, which links an exception to that call."""
+"""The response header with the `CallTag` of a failed call, which links an exception to that call."""
 
 LOST_MESSAGE: Final = "the message is lost: it is not requeued after the crash, so it counts as completed"
 """The `where` of an ending after a crash that no redelivery follows."""
@@ -35,12 +35,46 @@ class Claim(StrEnum):
     RAISED = "raised"
 
 
+class CallTag(int):
+    """The number of a call as an exception or a response carries it, with the `attempt` that has failed.
+
+    The gate may take a step and an equal restore for one call. Only the attempt then says whose error it is.
+    """
+
+    attempt: int
+
+    def __new__(cls, call: int, attempt: int = 1) -> Self:
+        tag = super().__new__(cls, call)
+        tag.attempt = attempt
+        return tag
+
+    @classmethod
+    def of(cls, call: int) -> CallTag:
+        """Return a tag as it is, and a plain number as the tag of its first attempt."""
+        return call if isinstance(call, CallTag) else cls(call)
+
+    @classmethod
+    def parse(cls, text: str) -> CallTag:
+        """Read the `text` of a tag."""
+        call, _, attempt = text.partition(".")
+        return cls(int(call), int(attempt))
+
+    @property
+    def text(self) -> str:
+        """The tag in a header or a URL: `3.2` for the second attempt of call 3."""
+        return f"{int(self)}.{self.attempt}"
+
+
 class ErrorLink(NamedTuple):
-    """One exception of the chain that reached the caller. `call` is the failed logical call, if known."""
+    """One exception of the chain that reached the caller. `call` is the failed logical call, if known.
+
+    `attempt` is that in the point of the attempt that raised it.
+    """
 
     type: str
     text: str
     call: int | None
+    attempt: int = 1
 
 
 class Ending(NamedTuple):

@@ -62,7 +62,7 @@ def outcome_of(reply: Reply, dialect: Dialect) -> Outcome:
     else:
         response = dialect.encode(reply)
     retry_after = [] if reply.retry_after is None else [("retry-after", reply.retry_after)]
-    return replace(response, headers=[*response.headers, *retry_after, (CALL_HEADER, str(reply.call))])
+    return replace(response, headers=[*response.headers, *retry_after, (CALL_HEADER, reply.tag.text)])
 
 
 def json_response(status: int, body: object, headers: Headers = ()) -> Response:

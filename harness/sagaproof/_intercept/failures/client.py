@@ -12,7 +12,7 @@ from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._intercept.failures.libraries import Library
 from sagaproof._intercept.failures.wrapper import Form, Wrapper
 from sagaproof._intercept.tagging import tagged
-from sagaproof._model.claim import CALL_HEADER
+from sagaproof._model.claim import CALL_HEADER, CallTag
 from sagaproof._wire.declarations import Errors
 from sagaproof._wire.dialect import json_response
 from sagaproof._wire.messages import Failure, Outcome, Response, Target, header
@@ -73,7 +73,7 @@ class Client:
     ) -> Any:
         """Return or raise what the client does for a failure. `params` are the arguments of the call."""
         if isinstance(outcome, Response) and call is not None and not header(outcome.headers, CALL_HEADER):
-            outcome = replace(outcome, headers=[*outcome.headers, (CALL_HEADER, str(call))])
+            outcome = replace(outcome, headers=[*outcome.headers, (CALL_HEADER, CallTag.of(call).text)])
         failed = FailedCall(outcome, target)
         form = revise(self.form(failed, params or {}), failed)
         if form.error is not None:

@@ -66,7 +66,7 @@ def rewritten(history: History, judgement: Judgement) -> History:
     result.events = [rewriter.event(position, event) for position, event in enumerate(history.events)]
     if rewriter.renumbers:
         result.logs, result.remarks = (
-            tuple(one._replace(errors=rewriter.links(one.errors, one.position)) for one in records)
+            tuple(one._replace(errors=rewriter.links(one.errors)) for one in records)
             for records in (history.logs, history.remarks)
         )
     return result
@@ -174,27 +174,15 @@ class _Rewriter:
         return self._number[attempt_behind(self._history.calls[call], position, is_late=is_late).position]
 
     def _ending(self, ending: Ending) -> Ending:
-        return ending._replace(errors=self.links(ending.errors, None))
+        return ending._replace(errors=self.links(ending.errors))
 
-    def links(self, errors: tuple[ErrorLink, ...], logged_at: int | None) -> tuple[ErrorLink, ...]:
-        """Renumber a chain of exceptions, newest first. Each names its call as the gate has numbered it.
+    def links(self, errors: tuple[ErrorLink, ...]) -> tuple[ErrorLink, ...]:
+        """Renumber a chain of exceptions. Each names its call as the gate has numbered it."""
+        return tuple(link._replace(call=self._of_error(link)) for link in errors)
 
-        If the gate took two calls for one, a log record is about the later failure, and the exception that
-        ends the saga is the earlier one unless it has both.
-        """
-        links = []
-        for at, link in enumerate(errors):
-            if link.call is None or link.call >= len(self._history.calls):
-                links.append(link)
-                continue
-            arrivals = self._history.calls[link.call].arrivals
-            failed = [one for one in arrivals if one.told is not None and not one.told.ok] or arrivals
-            if logged_at is None:
-                older = sum(other.call == link.call for other in errors[at + 1 :])
-                attempt = failed[min(older, len(failed) - 1)]
-            else:
-                newer = sum(other.call == link.call for other in errors[:at])
-                failed = [one for one in failed if one.position < logged_at] or failed
-                attempt = failed[max(len(failed) - 1 - newer, 0)]
-            links.append(link._replace(call=self._number[attempt.position]))
-        return tuple(links)
+    def _of_error(self, link: ErrorLink) -> int | None:
+        if link.call is None or link.call >= len(self._history.calls):
+            return link.call
+        arrivals = self._history.calls[link.call].arrivals
+        attempt = next((one for one in arrivals if one.called.point.attempt == link.attempt), arrivals[0])
+        return self._number[attempt.position]

@@ -25,6 +25,7 @@ from sagaproof._drivers.engines.temporal.server import worker as stand_in
 from sagaproof._drivers.engines.temporal.server.activity import CALL_SOURCE
 from sagaproof._drivers.engines.temporal.server.server import Server
 from sagaproof._intercept.tagging import tagged
+from sagaproof._model.claim import CallTag
 from sagaproof._sandbox.asyncio_compat import set_running_loop
 from sagaproof._sandbox.patching import Patches, require
 from sagaproof.errors import UsageError
@@ -161,7 +162,7 @@ def _from_failure(
     """Link an activity's failure to the call that caused it, as the exception in the activity was."""
     error = original(converter, failure, *args, **kwargs)
     if failure.source.startswith(CALL_SOURCE):
-        tagged(error, int(failure.source.removeprefix(CALL_SOURCE)))
+        tagged(error, CallTag.parse(failure.source.removeprefix(CALL_SOURCE)))
     return error
 
 

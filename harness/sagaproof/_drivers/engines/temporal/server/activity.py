@@ -21,6 +21,7 @@ from sagaproof._drivers.engines.temporal.server import retries
 from sagaproof._drivers.engines.temporal.server.timers import Timers, seconds
 from sagaproof._drivers.engines.temporal.server.workflow_tasks import InitializeWorkflow, WorkflowTasks
 from sagaproof._inject.attempts import AttemptCalls
+from sagaproof._model.claim import CallTag
 from sagaproof._model.fault import Observed
 
 CALL_SOURCE: Final = "sagaproof call "
@@ -124,7 +125,7 @@ class Activity:
         self._faulted = 0
         self._attempt: Attempt | None = None
         self._last_failure: Failure | None = None
-        self._failed_call: int | None = None
+        self._failed_call: CallTag | None = None
         self._heartbeat: list[Payload] = []
         self._is_cancel_requested = self._is_resolved = False
         self._deadline = math.inf
@@ -301,7 +302,7 @@ class Activity:
     def _activity_error(self, message: str, cause: Failure, state: RetryState.ValueType) -> Failure:
         failure = Failure(message=message, cause=cause)
         if self._failed_call is not None:
-            failure.cause.source = f"{CALL_SOURCE}{self._failed_call}"
+            failure.cause.source = f"{CALL_SOURCE}{self._failed_call.text}"
         if self.is_local and cause.HasField("application_failure_info"):
             return failure.cause  # the SDK wraps only the timeout and the cancellation of a local activity
         info = failure.activity_failure_info
