@@ -1,9 +1,11 @@
 """What a request does is taken from the OpenAPI document before the conventions."""
 
 from contextlib import suppress
+from datetime import date
 
 import httpx
 import pytest
+from tests.campaigns import attempt
 from tests.messages import assert_message
 from tests.rest.support import (
     HTTP,
@@ -19,6 +21,9 @@ from tests.rest.support import (
 )
 
 from sagaproof import explore, rest, write
+from sagaproof._report.baseline import Known, apply_baseline
+from sagaproof._report.build.scenario import build
+from sagaproof._search.expected_findings import Outcome
 from sagaproof.machine import replay
 
 NEW = returning(with_fields("id"), "201")
@@ -231,7 +236,9 @@ def test_an_optional_body_may_be_omitted(shop, is_required, status):
         assert HTTP.post("/orders/101/cancel").status_code == status
 
 
-def test_a_kept_test_still_fails_a_request_that_the_document_gives_another_name(tmp_path):
+@pytest.fixture
+def retried_creation(tmp_path):
+    """Release 0.3.0 went by the method, and called this request `update_invoice`."""
     paths = {"/invoices": {"put": OK | {"operationId": "createInvoices"}}}
 
     @explore(systems=[rest(URL, openapi=document(tmp_path, paths))], level="basic")
@@ -240,6 +247,20 @@ def test_a_kept_test_still_fails_a_request_that_the_document_gives_another_name(
             return send("PUT", "/invoices", total=1) and "completed"
         return send("PUT", "/invoices", total=1) and "completed"
 
+    return test
+
+
+def test_a_kept_test_still_fails_a_request_that_the_document_gives_another_name(retried_creation):
     with pytest.raises(AssertionError, match="duplicate-write") as raised:
-        replay(test, "shop.update_invoice.1=lost")
+        replay(retried_creation, "shop.update_invoice.1=lost")
     assert "shop.create_invoice.1=lost" in raised.value.__notes__[0]
+
+
+@pytest.mark.parametrize(("name", "is_known"), [("create", True), ("update", True), ("delete", False)])
+def test_a_baseline_may_have_the_former_name_of_a_request(retried_creation, name, is_known):
+    report = build([Outcome(attempt(retried_creation))])
+    entry = Known("", "known", date.max, problem="duplicate-write", operations=(f"shop.{name}_invoice",))
+
+    [problem] = apply_baseline(report, [entry], date.min).scenarios[0].problems
+
+    assert (problem.id, problem.known is not None) == ("duplicate-write", is_known)

@@ -53,7 +53,10 @@ def _symptoms(one: OccurrencePart, problem: str, shown: Container[tuple[str, str
     own = _own_symptoms(one)
     operation = own[0].operation
     explanations = [Symptom(mistake, operation) for mistake in one.unless if (mistake, one.step) in shown]
-    return tuple(dict.fromkeys([Symptom(problem, operation), *own, *explanations]))
+    symptoms = [Symptom(problem, operation), *own, *explanations]
+    if one.formerly:
+        symptoms += [Symptom(same.problem, one.formerly) for same in symptoms if same.operation == operation]
+    return tuple(dict.fromkeys(symptoms))
 
 
 def _symptom_parts(groups: Iterable[tuple[Symptom, ...]]) -> tuple[tuple[SymptomPart, ...], ...]:

@@ -427,7 +427,8 @@ class OccurrencePart(Part):
     """A mistake at one call, before it is grouped into a problem. `step` is the forward operation concerned.
 
     It is only a symptom if one of the mistakes in `unless` occurs at the same step. `shows` has the
-    plainer statements that its findings prove.
+    plainer statements that its findings prove. `formerly` is the redacted name of its operation in the
+    baselines of an earlier release, if that is another one.
     """
 
     mistake: str
@@ -439,6 +440,7 @@ class OccurrencePart(Part):
     findings: tuple[str, ...]
     example: FindingPart
     shows: tuple[SymptomPart, ...] = ()
+    formerly: str = ""
 
 
 class WarningPart(Part):

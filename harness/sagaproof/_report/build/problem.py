@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from sagaproof._checks.rules.catalogue import RULES
 from sagaproof._model.history import Call, History
+from sagaproof._model.redacted_names import redacted_name
 from sagaproof._problems.advice import advice_for
 from sagaproof._problems.cause import Cause
 from sagaproof._report.build.finding import finding_part
@@ -48,11 +49,18 @@ def occurrence_part(
         location=_location(cause, blamed, history, sites) if cause.operation else None,
         advice=(advice,) if advice else (),
         shows=tuple(SymptomPart(**symptom._asdict()) for symptom in cause.shows),
+        formerly="" if blamed is None else _former_name(blamed),
         findings=tuple(sorted(map(str, occurrence.findings))),
         example=finding_part(
             example, campaign.name, sites, level, campaign.sample, policy=policy_of(campaign.settings)
         ),
     )
+
+
+def _former_name(call: Call) -> str:
+    """Return the former name of an operation as a digest, since its route may have a credential."""
+    system, _, name = call.first.formerly.partition(".")
+    return name and f"{system}.{redacted_name(name, [name])}"
 
 
 def _blamed_call(cause: Cause, history: History, about: Collection[int]) -> Call | None:
