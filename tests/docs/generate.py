@@ -16,7 +16,7 @@ from _sagaproof_options import CAMPAIGN_OPTIONS, PYPROJECT, PYTEST, SESSION_OPTI
 from sagaproof import explore
 from sagaproof._api.registry import systems
 from sagaproof._checks.mistakes import Mistake, severity_text, title_of
-from sagaproof._cli.listing import fault_data
+from sagaproof._cli.listing import fault_data, invariant_data
 from sagaproof._model.operation import EffectClass
 from sagaproof._report.check_docs import explanations
 
@@ -88,6 +88,15 @@ def _fakes(_argument: str) -> str:
     return table(["Operation", "Route", "Compensation"], rows)
 
 
+def _invariants(_argument: str) -> str:
+    rows = (
+        ["" if index else name, f"`{one['invariant']}`", one["says"]]
+        for name, system in systems(("crm", "billing", "ledger", "mail", "desk")).items()
+        for index, one in enumerate(invariant_data(system))
+    )
+    return table(["Fake", "Invariant", "Rule"], rows)
+
+
 def explore_defaults() -> dict[str, str]:
     """Return the defaults of the parameters of `@explore` that are not in the option table."""
     parameters = inspect.signature(explore).parameters.values()
@@ -117,6 +126,7 @@ _PARTS: Final[dict[str, Callable[[str], str]]] = {
     "checks": _checks,
     "fakes": _fakes,
     "faults": _faults,
+    "invariants": _invariants,
     "problems": _problems,
     "options": _options,
 }

@@ -87,7 +87,7 @@ class Subscriptions(SetUp):
 
     @invariant
     def each_checkout_has_one_subscription(self) -> str | None:
-        """A completed session has started one subscription, and no call has created a live copy of it."""
+        """A completed Checkout session has one subscription, and no call creates an active duplicate."""
         if not self.checkout_sessions:
             return None
         subscriptions = self._billed_subscriptions()

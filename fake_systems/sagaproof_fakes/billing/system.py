@@ -24,7 +24,7 @@ class Billing(Subscriptions):
 
     @invariant
     def money_is_whole_and_never_negative(self) -> str | None:
-        """Each amount is an int of at least 0, and has a currency beside it."""
+        """Every amount is a non-negative integer with a valid currency."""
         for row in self._money_rows():
             for field in _MONEY:
                 value = row.get(field, 0)
@@ -36,7 +36,7 @@ class Billing(Subscriptions):
 
     @invariant
     def refunds_stay_within_captures(self) -> str | None:
-        """No payment is captured beyond its authorization, none refunded beyond its capture."""
+        """Refunds never exceed the captured amount, which never exceeds the authorized amount."""
         back: Counter[tuple[str, int]] = Counter()
         for line in self.refunds.rows.values():
             back[line["payment"], line["capture"]] += line["amount"]
@@ -52,7 +52,7 @@ class Billing(Subscriptions):
 
     @invariant
     def invoices_add_up(self) -> str | None:
-        """What an invoice says is paid is what its payments hold; it is paid exactly when that is all."""
+        """An invoice's paid amount is the net sum of its payments, and its status agrees with it."""
         held: Counter[str] = Counter()
         for row in self.payments.rows.values():
             if row["invoice"] is not None:
@@ -67,7 +67,7 @@ class Billing(Subscriptions):
 
     @invariant
     def each_reversed_credit_has_one_reversal_line(self) -> str | None:
-        """A credit is reversed exactly if one line over the same amount says so."""
+        """A reversed credit has exactly one reversal of the same amount, and other credits have none."""
         lines = self.credits.where(kind="reversal")
         reversals = {line["credit"]: line for line in lines}
         if len(reversals) < len(lines):
@@ -82,7 +82,7 @@ class Billing(Subscriptions):
 
     @invariant
     def credits_stay_within_their_invoice(self) -> str | None:
-        """The unreversed credit on an invoice is at most its total."""
+        """The unreversed credits on an invoice never exceed its total."""
         for invoice in {row["invoice"] for row in self._credit_lines()} - {None}:
             if self._credited(invoice) > self.invoices[invoice]["total"]:
                 return f"{invoice} is credited with {self._credited(invoice)} and has less as its total"
@@ -90,7 +90,7 @@ class Billing(Subscriptions):
 
     @invariant
     def billed_items_are_on_their_customers_invoice(self) -> str | None:
-        """An item that is billed names an invoice of the same customer."""
+        """A billed item is on an invoice of the same customer."""
         for row in self.items.where(status="billed"):
             invoice = self.invoices.get(row["invoice"])
             if invoice is None or invoice["customer"] != row["customer"]:

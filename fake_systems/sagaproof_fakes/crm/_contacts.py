@@ -81,7 +81,7 @@ class Contacts(Records):
 
     @invariant
     def one_contact_per_address(self) -> str:
-        """No two contacts share an e-mail address."""
+        """No two contacts share an email address."""
         seen: dict[str, str] = {}
         for row in self._with_address():
             other = seen.setdefault(row["email"].lower(), row["id"])

@@ -90,7 +90,7 @@ class Notes(Tickets):
 
     @invariant
     def notes_and_replies_have_their_ticket(self) -> str:
-        """The ticket of every note and every reply exists."""
+        """No note or reply refers to a missing ticket."""
         for row in (*self.notes.rows.values(), *self.replies.rows.values()):
             if row["ticket"] is not None and row["ticket"] not in self.tickets:
                 return f"{row['id']} is on ticket {row['ticket']!r}, which is not there"

@@ -88,7 +88,7 @@ class Orders(Contacts):
 
     @invariant
     def orders_make_sense(self) -> str:
-        """Every order has a known status and a total in whole minor units, and its contact exists."""
+        """Every order has a known status and a non-negative integer total, and its contact exists."""
         for row in self.orders.rows.values():
             if row["contact"] is not None and row["contact"] not in self.contacts:
                 return f"order {row['id']} belongs to contact {row['contact']!r}, who is not there"

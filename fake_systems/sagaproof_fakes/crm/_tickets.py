@@ -104,7 +104,7 @@ class Tickets(Orders):
 
     @invariant
     def tickets_make_sense(self) -> str:
-        """The contact and the order of every ticket exist."""
+        """No ticket refers to a missing contact or order."""
         for row in self.tickets.rows.values():
             if row["contact"] is not None and row["contact"] not in self.contacts:
                 return f"ticket {row['id']} is from contact {row['contact']!r}, who is not there"

@@ -25,27 +25,27 @@ class Ledger(SetUp):
 
     @invariant
     def entries_are_an_unbroken_chain(self) -> str | None:
-        """Entries are numbered without a gap, each seals the one before it: none was edited or removed."""
+        """No journal entry has been edited or removed."""
         return self._folded().faults.get("chain")
 
     @invariant
     def debits_equal_credits_in_each_entry(self) -> str | None:
-        """Each entry has at least two postings above zero, which balance in each currency."""
+        """Each entry has at least two positive postings, which balance in each currency."""
         return self._folded().faults.get("entry")
 
     @invariant
     def a_pending_transfer_is_resolved_at_most_once(self) -> str | None:
-        """What is pending is posted or voided once, and never posted beyond what it holds."""
+        """A pending transfer is posted or voided at most once, and never for more than its amount."""
         return self._folded().faults.get("pending")
 
     @invariant
     def a_reversal_is_the_counter_entry_of_one_transfer(self) -> str | None:
-        """A reversal turns round each posting of a posted transfer, and no transfer is reversed twice."""
+        """A reversal inverts each posting of a posted transfer, and no transfer is reversed twice."""
         return self._folded().faults.get("reversal")
 
     @invariant
     def balances_are_the_fold_of_the_entries(self) -> str | None:
-        """The stored sums of each account are those that follow from the journal."""
+        """The balance of each account equals the sum of its journal entries."""
         folded = self._folded().balances
         for account, row in self.accounts.rows.items():
             if balance_of(row) != folded.get(account, Balance()):
@@ -55,7 +55,7 @@ class Ledger(SetUp):
 
     @invariant
     def transfers_are_the_fold_of_the_entries(self) -> str | None:
-        """The state of each transfer is the one that follows from the journal."""
+        """The status of each transfer agrees with its journal entries."""
         folded = self._folded().statuses
         for transfer, row in self.transfers.rows.items():
             shown = "reversal" if row["kind"] == "reversal" else row["status"]
@@ -66,7 +66,7 @@ class Ledger(SetUp):
 
     @invariant
     def the_trial_balance_is_zero(self) -> str | None:
-        """Over all accounts debits equal credits, in each currency."""
+        """Total debits equal total credits in each currency."""
         for currency, (debits, credits_) in self._sums().items():
             if debits != credits_:
                 return f"{currency}: debits {debits}, credits {credits_}"
@@ -74,7 +74,7 @@ class Ledger(SetUp):
 
     @invariant
     def no_account_is_overdrawn_that_must_not_be(self) -> str | None:
-        """Where overdrafts are not allowed, what is available is at least zero."""
+        """An account that allows no overdraft never has a negative available balance."""
         low = next((k for k, r in self.accounts.rows.items() if overdrawn(r, balance_of(r))), None)
         return None if low is None else f"{low} is overdrawn"
 

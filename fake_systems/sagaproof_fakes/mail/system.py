@@ -105,7 +105,7 @@ class Mail(Drafts):
 
     @invariant
     def nothing_refers_to_nowhere(self) -> str:
-        """A correction has its original, and a bounce its mail."""
+        """Every correction and every bounce refers to an existing message."""
         for row in self.messages.rows.values():
             original = row["corrects"]
             if original is not None and original not in self.messages and original not in self.scheduled:

@@ -69,7 +69,7 @@ def list_command(
     faults: Annotated[bool, typer.Option("--faults", help="Also list the faults of each operation.")] = False,
     as_json: JsonFlag = False,
 ) -> None:
-    """List the scenarios, the systems with their operations, and the checks."""
+    """List the scenarios, the systems with their operations and invariants, and the checks."""
     output = Output(as_json=as_json)
     with output.exit_on_error(), output.redirected():
         data = _inventory(faults=faults) if name is None else _description(name, faults=faults)
@@ -137,12 +137,22 @@ def _set_up_methods(system: System) -> Iterator[dict[str, str]]:
     """Yield the public methods that a fake adds to `System`, apart from its operations and invariants."""
     operations = {*system.operations(), *type(system)().operations()}  # a dialect replaces the fake's own
     for name, method in inspect.getmembers(type(system), inspect.isfunction):
-        is_other = name in operations or hasattr(System, name) or hasattr(method, "__sagaproof_invariant__")
+        is_other = name in operations or hasattr(System, name) or _is_invariant(method)
         if name.startswith("_") or is_other:
             continue
         parameters = inspect.signature(getattr(system, name)).parameters.values()
         signature = inspect.Signature([one.replace(annotation=one.empty) for one in parameters])
         yield {"method": name, "parameters": str(signature), "says": _summary(method)}
+
+
+def invariant_data(system: System) -> list[dict[str, str]]:
+    """Return the name and summary of each invariant of a fake. They also apply behind a dialect."""
+    methods = inspect.getmembers(type(system), _is_invariant)
+    return [{"invariant": name, "says": _summary(method)} for name, method in methods]
+
+
+def _is_invariant(member: object) -> bool:
+    return inspect.isfunction(member) and hasattr(member, "__sagaproof_invariant__")
 
 
 def _scenario(scenario: Scenario) -> dict[str, Any]:
@@ -160,6 +170,7 @@ def _system(system: System, *, faults: bool) -> dict[str, Any]:
         "hosts": list(system.hosts),
         "sends": list(system.sends),
         "operations": [_operation(one, faults=faults) for one in system.declarations().values()],
+        "invariants": invariant_data(system),
     }
 
 
@@ -215,6 +226,8 @@ def _print_inventory(data: Mapping[str, Any], console: Console) -> None:
         _print_table(console, f"system {system['name']} ({hosts})", map(_operation_row, system["operations"]))
         if system["sends"]:
             _print_table(console, f"events of {system['name']}", ((kind, "") for kind in system["sends"]))
+        if system["invariants"]:
+            _print_invariants(system, console)
     spoken = ((one["name"], f"for {one['system']}") for one in data["dialects"])
     _print_table(console, "dialects (`sagaproof list NAME` describes a system or a dialect)", spoken)
     _print_table(console, "checks", ((one["check"], one["says"]) for one in data["checks"]))
@@ -226,14 +239,27 @@ def _print_inventory(data: Mapping[str, Any], console: Console) -> None:
 
 
 def _print_description(system: Mapping[str, Any], console: Console) -> None:
-    """Print one system with its set-up methods, tables, operations and events."""
+    """Print one system with its set-up methods, tables, invariants, operations and events."""
     name, hosts = system["name"], ", ".join(system["hosts"]) or "no host"
     methods = ((one["method"], f"{one['parameters']}\n{one['says']}") for one in system["set_up"])
     _print_table(console, f"set-up methods of world.{name}", methods)
     _print_table(console, f"tables of world.{name}", ((one, "") for one in system["tables"]))
+    _print_invariants(system, console)
     title = f"operations of {name} ({hosts}); optional arguments are in brackets"
     _print_table(console, title, map(_detailed_row, system["operations"]))
     _print_table(console, f"events of {name}", ((kind, "") for kind in system["sends"]))
+
+
+def _print_invariants(system: Mapping[str, Any], console: Console) -> None:
+    """Print each summary below its name, because the names are too long for a table."""
+    console.print(Text(f"invariants of {system['name']}, checked after each write", style="bold"))
+    for one in system["invariants"]:
+        console.print(Text(f"  {one['invariant']}"))
+        if one["says"]:
+            console.print(_wrapped(one["says"], 6, console.width))
+    if not system["invariants"]:
+        console.print(Text("  none"))
+    console.print()
 
 
 def _detailed_row(operation: Mapping[str, Any]) -> tuple[str, str]:

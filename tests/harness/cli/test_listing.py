@@ -6,9 +6,11 @@ import json
 import re
 
 import pytest
-from tests.harness.cli.till import RIGHT, Register
+from tests.harness.cli.till import RIGHT, Register, Till
 from tests.messages import assert_any_message
 
+from sagaproof import invariant
+from sagaproof._cli import listing
 from sagaproof._cli import main as cli
 from sagaproof._model.fault_table import FAULTS
 
@@ -194,3 +196,62 @@ def test_the_faults_of_an_agent_say_what_enables_them(capsys):
 
     assert "sagaproof.agents" in tried["model-fails"]
     assert "model_api" in tried["stream-cut"]
+
+
+@pytest.mark.parametrize(
+    ("name", "count"), [("crm", 4), ("billing", 8), ("ledger", 8), ("mail", 1), ("desk", 1)]
+)
+def test_each_invariant_of_a_bundled_fake_is_listed_with_a_sentence(capsys, name, count):
+    system, _ = described(name, capsys)
+    assert len(system["invariants"]) == count
+    assert all(one["says"].endswith(".") for one in system["invariants"])
+
+    for arguments in ([name], []):
+        assert cli.main(["list", *arguments]) == 0
+        out = " ".join(capsys.readouterr().out.split())
+        assert [one for one in system["invariants"] if f"{one['invariant']} {one['says']}" not in out] == []
+
+
+def test_a_dialect_has_the_invariants_of_its_fake(capsys):
+    assert cli.main(["list", "--json"]) == 0
+    data = json.loads(capsys.readouterr().out)
+    native = {one["name"]: one["invariants"] for one in data["systems"]}
+
+    for dialect in data["dialects"]:
+        assert described(dialect["name"], capsys)[0]["invariants"] == native[dialect["system"]] != []
+
+
+class AuditedTill(Till):
+    @invariant
+    def sales_are_positive(self):
+        """Every sale has a [positive] amount.
+
+        A refund voids the sale instead.
+        """
+
+    @invariant
+    def _undocumented(self):
+        pass
+
+
+def test_a_fake_of_your_own_lists_its_invariants_with_or_without_a_docstring(capsys, monkeypatch):
+    monkeypatch.setattr(listing, "systems", lambda: {"till": AuditedTill()})
+    system, _ = described("till", capsys)
+    assert system["invariants"] == [
+        {"invariant": "_undocumented", "says": ""},
+        {"invariant": "sales_are_positive", "says": "Every sale has a [positive] amount."},
+    ]
+    assert system["set_up"] == []
+
+    assert cli.main(["list", "till"]) == 0
+    shown = "  _undocumented\n  sales_are_positive\n      Every sale has a [positive] amount.\n\n"
+    assert shown in capsys.readouterr().out
+
+
+def test_only_the_description_of_a_fake_says_that_it_has_no_invariants(register, capsys):
+    register(RIGHT)
+
+    assert cli.main(["list", "till"]) == 0
+    assert re.search(r"\ninvariants of till.*\n  none\n", capsys.readouterr().out)
+    assert cli.main(["list"]) == 0
+    assert "invariants of till" not in capsys.readouterr().out
