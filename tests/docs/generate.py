@@ -8,14 +8,15 @@ from __future__ import annotations
 import inspect
 import re
 import sys
+import textwrap
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from _sagaproof_options import CAMPAIGN_OPTIONS, PYPROJECT, PYTEST, SESSION_OPTIONS
 from sagaproof import explore
 from sagaproof._api.registry import systems
-from sagaproof._checks.mistakes import Mistake, severity_text, title_of
+from sagaproof._checks.mistakes import Mistake, title_of
 from sagaproof._cli.listing import fault_data, invariant_data
 from sagaproof._model.operation import EffectClass
 from sagaproof._report.check_docs import explanations
@@ -51,12 +52,12 @@ def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 
 def _problems(_argument: str) -> str:
-    rows = ([f"`{one}`", severity_text(one), title_of(one, "")] for one in Mistake)
-    return table(["id", "severity", "meaning"], rows)
+    return table(["id", "meaning"], ([f"`{one}`", title_of(one, "")] for one in Mistake))
 
 
 def _checks(_argument: str) -> str:
-    return table(["check", "says"], ([f"`{one.slug}`", one.effect] for one in explanations().values()))
+    names = ", ".join(f"`{one.slug}`" for one in explanations().values())
+    return textwrap.fill(f"{names}.", 120, break_on_hyphens=False)
 
 
 def _faults(_argument: str) -> str:
@@ -107,19 +108,12 @@ def _options(kind: str) -> str:
     """Return the table of the options of a campaign, or of a session."""
     rows = []
     for one in {"campaign": CAMPAIGN_OPTIONS, "session": SESSION_OPTIONS}[kind]:
-        has_key = PYPROJECT in one.sources
         flag = f"`{one.pytest_flag}{one.metavar and '='}{one.metavar}`" if PYTEST in one.sources else ""
-        row = [f"`{one.name}`", f"`{_type(one.type)}`"] if has_key else ["", ""]
-        row += [f"`{one.default!r}`"] if kind == "campaign" else []
+        row = [f"`{one.name}`" if PYPROJECT in one.sources else ""]
+        if kind == "campaign":
+            row.append("" if one.default in ((), "", None) else f"`{one.default!r}`")
         rows.append([*row, flag, one.help + (f" [Details]({one.page})." if one.page else "")])
-    return table(["Key", "Type", *(["Default"] if kind == "campaign" else []), "pytest", "Meaning"], rows)
-
-
-def _type(annotation: Any) -> str:
-    text = str(str if annotation is Path else annotation).replace("typing.", "").replace("'", '"')
-    text = re.sub(r"Literal\[(.*?)\]", lambda words: words[1].replace(", ", " or "), text)
-    text = re.sub(r"<class \"(\w+)\">", r"\1", text)
-    return text.replace(" | None", "").replace("tuple[str, ...]", "list[str]")
+    return table(["Key", *(["Default"] if kind == "campaign" else []), "pytest", "Meaning"], rows)
 
 
 _PARTS: Final[dict[str, Callable[[str], str]]] = {

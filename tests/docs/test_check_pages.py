@@ -78,9 +78,9 @@ def test_the_fix_of_a_page_is_clean_and_was_put_to_the_test(page: Callable[[str]
     assert campaign.runs > 1
 
 
-def test_the_manual_has_a_line_for_each_check(page: Callable[[str], Any]) -> None:
-    listed = page(INDEX).text.partition("## Checks\n")[2]
-    assert re.findall(r"^\| `([\w-]+)` \|", listed, re.MULTILINE) == SLUGS
+def test_the_manual_names_each_check(page: Callable[[str], Any]) -> None:
+    listed = page(INDEX).text.partition("<!-- generated: checks -->")[2]
+    assert re.findall(r"`([\w-]+)`", listed) == SLUGS
 
 
 def test_the_head_of_a_page_is_made_from_the_code() -> None:

@@ -10,19 +10,18 @@ import pytest
 from _sagaproof_options import OPTIONS, PYPROJECT, PYTEST, options_for
 from sagaproof import Claim, machine, observed, saga, stores, write
 from sagaproof._api.registry import systems
-from sagaproof._checks.mistakes import Mistake
 from sagaproof._checks.rules.catalogue import RULES
 from sagaproof._machine.rules import AgentRules
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import EffectClass
 from sagaproof._search.campaign import Status
-from sagaproof._search.levels import LEVELS
 from sagaproof.saga.journal import KINDS
 
 TERMS = [
     *("system", "world", "effect", "effect class", "saga under test", "claim", "script", "escalation"),
     *("point", "fault", "plan", "run", "history", "check", "finding", "definite", "indefinite", "problem"),
     *("desk", "journal", "crash", "recovery", "event", "pivot", "idempotency key", "fence", "campaign"),
+    "**scenario**",
     *(f'`"{effect.name.lower()}"`' for effect in EffectClass),
     *(f"`{status.value}`" for status in Status),
 ]
@@ -47,17 +46,10 @@ def test_every_outcome_is_explained(page):
     assert [claim for claim in Claim if f'`"{claim}"`' not in text] == []
 
 
-@pytest.mark.parametrize(
-    ("name", "heading"),
-    [("guides/agents", "What a passing agent does"), ("guides/audit", "What the audit reports")],
-)
-def test_tables_of_problems_name_ids_that_exist(page, name, heading):
-    cells = re.findall(r"^\| (`.*?) \|", section(page(f"docs/{name}.md"), heading), re.MULTILINE)
-    named = set(re.findall(r"`([\w-]+)`", " ".join(cells))) - set(LEVELS)
-    assert named
-    assert named <= set(Mistake)
-    if name == "guides/audit":
-        assert named == {rule.mistake for rule in RULES.values()}
+def test_the_audit_guide_names_the_problem_of_each_rule(page):
+    text = section(page("docs/guides/audit.md"), "What the audit reports")
+    named = re.findall(r"^\| `([\w-]+)` \|", text, re.MULTILINE)
+    assert set(named) == {rule.mistake for rule in RULES.values()}
 
 
 def test_options_page_lists_the_whole_table(page):
@@ -68,24 +60,44 @@ def test_options_page_lists_the_whole_table(page):
     assert [one.name for one in OPTIONS.values() if one.help not in text] == []
 
 
+def test_common_options_and_ways_to_accept_a_result_exist(page, generate):
+    known = {*OPTIONS, *generate["explore_defaults"]()}
+    common = first_column(page("docs/reference/options.md").text.partition("\n## ")[0])
+    assert set() < set(common) <= known
+    table = section(page("docs/reference/problems.md"), "Accepting a problem")
+    ways = re.findall(r"^\| .*? \| (?:a )?\[?`?(\w+)[=\]]", table, re.MULTILINE)
+    assert len(set(ways)) == 8
+    assert set(ways) <= known
+
+
 def test_options_of_explore_and_their_defaults(page, generate):
     text = section(page("docs/reference/options.md"), "`@explore`")
     shown = dict(re.findall(r"^\| `(\w+)` \| `([^`]+)` \|", text, re.MULTILINE))
     assert shown == generate["explore_defaults"]()
 
 
-@pytest.mark.parametrize("function", [observed, write])
-def test_options_of_declarations(page, function):
-    _, *options = inspect.signature(function).parameters
+def test_options_of_write(page):
+    _, *options = inspect.signature(write).parameters
     assert set(options) - {"irreversible", "upsert"} <= set(
         first_column(page("docs/guides/services.md").text)
     )
 
 
+def test_the_api_describes_the_options_of_observed():
+    assert [
+        name for name in inspect.signature(observed).parameters if f"`{name}`" not in observed.__doc__
+    ] == []
+
+
+@pytest.mark.parametrize("declaration", [stores.Store, saga.Tool])
+def test_the_api_describes_the_options_that_the_guides_leave_to_it(declaration):
+    described = re.findall(r"^    (\w+): ", inspect.getdoc(declaration), re.MULTILINE)
+    assert set(inspect.signature(declaration).parameters) <= set(described)
+
+
 def test_stores(page):
     text = page("docs/guides/crashes.md").text
-    hooks = inspect.signature(stores.Store).parameters
-    assert {*hooks, *(f"stores.{name}" for name in stores.__all__)} <= set(first_column(text))
+    assert {f"stores.{name}" for name in stores.__all__} <= set(first_column(text))
     assert [f.name for f in FAULTS.values() if f.family == "store" and f"`{f.name}`" not in text] == []
 
 
@@ -125,8 +137,6 @@ def test_dbos_points_and_settings(page):
 
 def test_runtime_reference(page):
     reference = page("docs/runtime/reference.md")
-    options = set(inspect.signature(saga.Tool).parameters) - {"call", "cls", "keyed"}
-    assert options <= set(first_column(section(reference, "Tools")))
     prose = re.sub(r"^```.*?^```$", "", reference.text, flags=re.MULTILINE | re.DOTALL)
     words = set(re.findall(r"[\w-]+", " ".join(re.findall(r"`[^`]+`", prose))))
     assert [name for name in (*saga.__all__, *KINDS, *saga.Verdict.__members__) if name not in words] == []

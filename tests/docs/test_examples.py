@@ -39,7 +39,6 @@ def last_version(page, name):
         pytest.param("guides/engines", marks=integration),
         pytest.param("guides/extending", marks=integration),
         pytest.param("runtime/guide", marks=integration),
-        "reference/errors",
         "reference/fakes",
         pytest.param("reference/stripe", marks=integration),
     ],
@@ -183,12 +182,10 @@ def run_blocks(page, walk):
     return names, compared
 
 
-@pytest.mark.parametrize(
-    ("name", "outputs"), [("concepts", 1), ("runtime/operations", 1), ("runtime/reference", 5)]
-)
-def test_printed_output(page, walk, name, outputs):
+@pytest.mark.parametrize("name", ["runtime/operations", "runtime/reference"])
+def test_printed_output(page, walk, name):
     _, compared = run_blocks(page(f"docs/{name}.md"), walk)
-    assert compared == outputs
+    assert compared == 1
 
 
 def test_a_count_matches_only_a_number(walk):
