@@ -12,7 +12,8 @@ from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._search.explorer import replay
 
-pytest.importorskip("dbos", reason="needs dbos")
+dbos = pytest.importorskip("dbos", reason="needs dbos")
+clock = pytest.importorskip("sagaproof._drivers.engines.dbos.clock")
 
 
 @pytest.mark.integration
@@ -65,6 +66,23 @@ def test_the_correct_saga_survives_crashes_of_a_recovery_and_of_an_unwind(plan: 
     subject, known = subject_of_scenario(scenario("order-dbos")), scenario("order-dbos")
     campaign = replay(subject, known.settings, Plan.parse(plan), OPAQUE)
     assert ([finding.says for finding in campaign.findings], campaign.errors) == ([], [])
+
+
+def test_a_write_is_a_crash_point_also_if_the_recovery_is_faster_than_the_launch(monkeypatch):
+    launch = dbos.DBOS.launch
+
+    def launch_slowly():
+        launch()
+        for _ in range(20):  # a recovery that crashes stays pending
+            if not dbos.DBOS.list_workflows(status=["PENDING", "ENQUEUED"]):
+                break
+            clock.real_sleep(0.05)
+
+    monkeypatch.setattr(dbos.DBOS, "launch", launch_slowly)
+    subject, known = subject_of_scenario(scenario("order-dbos")), scenario("order-dbos")
+    plan = Plan.parse("dbos.outcome.1=crash-before,dbos.outcome.2@1=crash-before")
+    campaign = replay(subject, known.settings, plan, OPAQUE)
+    assert (campaign.findings, campaign.errors) == ([], [])
 
 
 def test_an_undo_that_is_tried_once_leaves_an_unreported_effect() -> None:

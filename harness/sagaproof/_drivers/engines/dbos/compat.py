@@ -62,10 +62,22 @@ def replacing_globals(replacements: Mapping[str, object]) -> Iterator[None]:
         yield
 
 
-def wrap_write(instance: Any, name: str, wrap: Callable[[Callable[..., Any]], Callable[..., Any]]) -> None:
-    """Replace one of `WRITE_METHODS` in a launched instance with `wrap(method)`."""
-    database, method = require(instance, "_sys_db"), WRITE_METHODS[name]
-    setattr(database, method, wrap(require(database, method)))
+def launch(wrap: Callable[[Callable[..., Any], str], Callable[..., Any]]) -> None:
+    """Launch DBOS with each of `WRITE_METHODS` replaced by `wrap(method, name)`.
+
+    That cannot wait until DBOS is launched: a thread starts to recover workflows before, and may finish one.
+    """
+    kind = require(_module("_sys_db"), "SystemDatabase")
+    create = require(kind, "create")
+
+    def create_wrapped(*args: Any, **kwargs: Any) -> Any:
+        database = create(*args, **kwargs)
+        for name, method in WRITE_METHODS.items():
+            setattr(database, method, wrap(require(database, method), name))
+        return database
+
+    with mock.patch.object(kind, "create", staticmethod(create_wrapped)):
+        dbos.DBOS.launch()
 
 
 def is_launched() -> bool:

@@ -11,7 +11,7 @@ from dbos import DBOS, SetWorkflowID
 from sagaproof._drivers.engines.dbos import compat
 from sagaproof._drivers.engines.dbos.clock import POLL_S, own_clock, real_sleep
 from sagaproof._drivers.engines.dbos.database import VERSION, Database, database
-from sagaproof._drivers.engines.dbos.writes import intercept_writes, lost
+from sagaproof._drivers.engines.dbos.writes import launch_with_crash_points, lost
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._sandbox.idle_threads import polling
@@ -44,8 +44,7 @@ def launched(world: WorldHandle, made: Callable[[], Database], config: Mapping[s
         try:
             if world.gate.actor.process.restarts:
                 compat.set_poll_interval(engine, POLL_S)
-            DBOS.launch()
-            intercept_writes(engine, world)
+            launch_with_crash_points(world)
             yield
         finally:
             _destroy(engine)

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any, Final
 
-from sagaproof._drivers.engines.dbos.compat import wrap_write
+from sagaproof._drivers.engines.dbos.compat import launch
 from sagaproof._inject.storage_faults import Store
 from sagaproof._intercept.world_handle import WorldHandle
 
@@ -29,16 +29,14 @@ lost: Final[list[DatabaseAway]] = []
 """Why the awaited workflow stopped without an outcome. A process has only one DBOS."""
 
 
-def intercept_writes(instance: Any, world: WorldHandle) -> None:
-    """Make the writes of a launched instance crash points."""
+def launch_with_crash_points(world: WorldHandle) -> None:
+    """Launch DBOS, and make its writes crash points."""
     lost.clear()
-    for name, record in _RECORDS.items():
-        wrap_write(instance, name, partial(_intercepted, name=name, record=record, world=world))
+    launch(partial(_intercepted, world=world))
 
 
-def _intercepted(
-    write: Callable[..., Any], name: str, record: Record, world: WorldHandle
-) -> Callable[..., Any]:
+def _intercepted(write: Callable[..., Any], name: str, world: WorldHandle) -> Callable[..., Any]:
+    record = _RECORDS[name]
     store = Store(fails=lambda error: _WriteFailed(str(error)))
 
     def intercepted(*args: Any, **kwargs: Any) -> Any:
