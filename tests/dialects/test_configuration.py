@@ -13,6 +13,7 @@ from tests.campaigns import error_of, explored, found
 from tests.dialects.support import CARD, billing, hubspot, speaking
 from tests.messages import assert_any_message, assert_message, raises_message
 
+import sagaproof
 from sagaproof import AgentMachine, Script, ToolCall, explore, observed, operation
 from sagaproof._api.registry import systems
 from sagaproof.dialects import Dialect
@@ -127,6 +128,16 @@ def test_a_subclass_adds_stored_parameters():
         billing.customers.create({"tax_exempt": "none", "phone": "5", "trace": "1", "expand": []})
 
     assert world.billing.customers["cus_1"].items() >= {("tax_exempt", "none"), ("phone", "5")}
+
+
+def test_an_invariant_of_a_dialect_is_an_error_because_it_would_not_be_checked():
+    class Mine(Stripe):
+        @sagaproof.invariant
+        def never_holds(self):
+            return "broken"
+
+    with raises_message(UsageError, "Mine.never_holds", "systems="), speaking(billing=Mine):
+        billing.customers.create({"name": "Kim"})
 
 
 class Postal(Dialect):

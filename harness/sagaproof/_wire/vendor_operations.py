@@ -63,7 +63,12 @@ def api_of(kind: Any, system: str) -> Api:
             stored.setdefault(route, set()).update(
                 map(parameter_name, [names] if isinstance(names, str) else names)
             )
-    found, _ = declared(kind, system, undoes_by_key=False)
+    found, invariants = declared(kind, system, undoes_by_key=False)
+    if invariants:
+        raise UsageError(
+            f"{kind.__name__}.{invariants[0]} is an invariant of a dialect, and would never be checked",
+            advice=f"Move it to a subclass of the fake {system}, and pass that in systems=.",
+        )
     # A subclass may have redeclared an operation of its base, with other names in its route.
     all_routes = {route_of(member) for base in kind.__mro__ for member in vars(base).values()}
     for route in stored.keys() - {"*", *all_routes}:
