@@ -11,6 +11,7 @@ from _sagaproof_options import OPTIONS, PYPROJECT, PYTEST, options_for
 from sagaproof import Claim, machine, observed, saga, stores, write
 from sagaproof._api.registry import systems
 from sagaproof._checks.rules.catalogue import RULES
+from sagaproof._cli.listing import invariant_data
 from sagaproof._machine.rules import AgentRules
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import EffectClass
@@ -99,6 +100,13 @@ def test_stores(page):
     text = page("docs/guides/crashes.md").text
     assert {f"stores.{name}" for name in stores.__all__} <= set(first_column(text))
     assert [f.name for f in FAULTS.values() if f.family == "store" and f"`{f.name}`" not in text] == []
+
+
+def test_the_readme_quotes_an_invariant_of_each_fake(page):
+    quoted = dict(re.findall(r"^\| `(\w+)` \| .* \| (.*) \|$", page("README.md").text, re.MULTILINE))
+    assert set(quoted) == {"crm", "billing", "ledger", "mail"}
+    for name, system in systems(tuple(quoted)).items():
+        assert quoted[name] in [one["says"] for one in invariant_data(system)]
 
 
 def test_events_of_the_bundled_fakes(page):
