@@ -11,7 +11,7 @@ from sagaproof._checks.builtin.reverse_order import ReverseOrder
 from sagaproof._model.point import Phase
 from sagaproof._model.redacted_names import is_named_by
 from sagaproof._report.formatting import plural
-from sagaproof._report.schema import ScenarioPart
+from sagaproof._report.schema import CheckPart, ScenarioPart
 
 _RULES: Final = {
     ReverseOrder.slug: "reverse order",
@@ -45,22 +45,35 @@ def checked_by(scenario: ScenarioPart) -> Checked | None:
     has_passed = not scenario.exit_code and (scenario.status == "clean" or has_only_known)
     if not has_passed or scenario.replayed is not None:
         return None
-    checks, shard = [one for one in scenario.checks if one.check in _RULES], scenario.shard
+    checks = [one for one in scenario.checks if one.check in _RULES]
     return {
         "covered": scenario.cells.covered,
         "coverable": scenario.cells.coverable,
-        "shard": "" if shard is None else f"shard {', '.join(map(str, shard.parts))} of {shard.of}",
-        "judged": {one.check: one.held - (one.vacuous or 0) + one.violated for one in checks},
-        "upper_bounds": [
-            one.check
-            for one in checks
-            if one.held and one.vacuous is None and one.check in _MAY_HOLD_VACUOUSLY
-        ],
-        "unjudged": _best_effort_steps(scenario),
+        "shard": shard_text(scenario),
+        "judged": {one.check: judged_runs(one) for one in checks},
+        "upper_bounds": [one.check for one in checks if is_upper_bound(one)],
+        "unjudged": best_effort_steps(scenario),
     }
 
 
-def _best_effort_steps(scenario: ScenarioPart) -> list[str]:
+def judged_runs(check: CheckPart) -> int:
+    """Return the number of runs in which a check had something to decide."""
+    return check.held - (check.vacuous or 0) + check.violated
+
+
+def is_upper_bound(check: CheckPart) -> bool:
+    """Return whether `judged_runs` may include vacuous runs, which older reports did not count."""
+    return bool(check.held) and check.vacuous is None and check.check in _MAY_HOLD_VACUOUSLY
+
+
+def shard_text(scenario: ScenarioPart) -> str:
+    """Return a phrase like `shard 1, 3 of 4`, or "" if the whole campaign was counted."""
+    shard = scenario.shard
+    return "" if shard is None else f"shard {', '.join(map(str, shard.parts))} of {shard.of}"
+
+
+def best_effort_steps(scenario: ScenarioPart) -> list[str]:
+    """Return the steps that `best_effort=` exempts from the checks."""
     globs = () if scenario.settings is None else scenario.settings.best_effort
     steps = {row.operation for row in scenario.grid.rows if row.phase == Phase.FORWARD}
     return sorted(step for step in steps if any(is_named_by(step, glob) for glob in globs))
