@@ -361,3 +361,5 @@ def test_the_page_names_a_level_only_if_its_checks_have_run(example, options, ha
     )
     page = ran.text("out/report.html")
     assert ("Passed at level" in page, '"chip">level ' in page) == (has_checks, has_checks)
+    shown = page.partition("<body>")[2]
+    assert ("passed" in shown.lower(), "Audit rules only" in shown) == (has_checks, not has_checks)

@@ -71,11 +71,13 @@ def test_each_cell_has_the_runs_with_its_fault(counted: tuple[Report, Recount]) 
 def test_the_sums_are_those_of_the_grid(counted: tuple[Report, Recount]) -> None:
     report, _ = counted
     states = Counter(cell.state for cell in cells_of(report.scenarios[0]).values())
-    sums = overview(report).cells
-    assert {state: sums[state] for state in states} == states
-    assert sums["total"] == states.total()
+    sums = overview(report).coverage
+    assert sums.cells == states
     covered = states["held"] + states["violated"] + states["inert"] + states["pruned"]
-    assert (sums["covered"], sums["coverable"]) == (covered, covered + states["skipped"])
+    assert (sums.covered, sums.coverable) == (covered, covered + states["skipped"])
+    stored = report.scenarios[0].cells
+    assert {state: getattr(stored, state) for state in states} == states
+    assert (stored.total, stored.covered, stored.coverable) == (states.total(), covered, sums.coverable)
 
 
 def test_each_check_has_its_verdicts(counted: tuple[Report, Recount]) -> None:

@@ -253,7 +253,7 @@ def test_the_html_card_of_a_problem_explains_that_problem():
 
 
 def test_the_coverage_figures_come_before_the_problems():
-    page = as_html(Report(scenarios=(part_of(refund_through_three_helpers),))).partition("<main")[2]
+    page = as_html(Report(scenarios=(part_of(refund_through_three_helpers),))).partition("<body")[2]
     assert page.index("cells covered") < page.index("duplicate-write")
 
 

@@ -42,11 +42,31 @@ def test_crashes_come_last_wherever_they_stood() -> None:
     assert row.cells[-1].title.endswith("=crash-before")
 
 
-def test_the_legend_counts_each_state_once(view: GridView) -> None:
-    cells = [cell for step in view.steps for row in step.rows for cell in row.cells]
-    assert sum(row.cells for row in view.legend) == len(cells) == 8 * len(FAULT_NAMES)
-    for row in view.legend:
-        assert row.cells == sum(cell.state == row.state for cell in cells)
+def test_the_legend_has_each_state_of_the_shown_cells(view: GridView) -> None:
+    cells = [cell for row in view.rows for cell in row.cells]
+    assert len(cells) == 8 * len(FAULT_NAMES)
+    assert sorted(look.state for look in view.legend) == sorted({cell.state for cell in cells})
+
+
+@pytest.mark.parametrize("state", ["held", "violated", "inert", "pruned", "skipped"])
+def test_only_a_row_without_a_reachable_cell_is_folded(state: str) -> None:
+    def row(operation: str, *states: str) -> GridRowPart:
+        cells = tuple(_cell(one, runs=0, reason=f"why {one}") for one in states)
+        return GridRowPart(operation=operation, phase="undo", attempt="retry", position="pivot", cells=cells)
+
+    rows = (
+        row("a.never", "unreachable", "excluded"),
+        row("a.once", "unreachable", state),
+        row("a.blank", "not applicable", "not applicable"),
+    )
+    found = grid_view(GridPart(faults=("503", "lost"), rows=rows), {}, "s1")
+    assert [step.operation for step in found.steps] == ["a.once"]
+    assert [(one.operation, one.label) for one in found.folded] == [
+        ("a.never", "undo retry"),
+        ("a.blank", "undo retry"),
+    ]
+    assert found.folded[0].reasons == ("unreachable: why unreachable", "excluded: why excluded")
+    assert {look.state for look in found.legend} == {"unreachable", state}
 
 
 def test_a_cell_leads_to_the_findings_whose_smallest_plan_has_its_fault(view: GridView) -> None:
@@ -82,7 +102,7 @@ def test_a_pruned_cell_leads_to_the_one_whose_plan_was_run(view: GridView) -> No
         ("violated", "violated: 3 of 12 runs with this fault violated a check"),
         ("inert", "no effect: the fault changed nothing in 12 of 12 runs"),
         ("excluded", "excluded: as the user said"),
-        ("skipped", "skipped: no run injected this fault here"),
+        ("skipped", "not tried: no run injected this fault here"),
     ],
 )
 def test_a_cell_says_what_was_counted_of_it(view: GridView, state: str, says: str) -> None:

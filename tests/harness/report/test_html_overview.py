@@ -6,11 +6,13 @@ import pytest
 from tests.harness.report.browser.made import known, made
 from tests.messages import assert_message
 
-from sagaproof._report.html.overview import overview, verdict
+from sagaproof._report.html.overview import overview
+from sagaproof._report.html.verdict import verdict
 from sagaproof._report.schema import Report
 
 REPORT = made(scenarios=2, findings=6)
 SCENARIO = REPORT.scenarios[0]
+COMPLETE = SCENARIO.model_copy(update={"incomplete": ()})
 
 
 def test_plans_and_cells_are_those_of_all_scenarios() -> None:
@@ -18,8 +20,8 @@ def test_plans_and_cells_are_those_of_all_scenarios() -> None:
     assert found.plans.reachable == found.plans.run + found.plans.pruned + found.plans.skipped == 3402
     assert found.plans.faults == 2
     assert not found.plans.lower_bound
-    assert found.cells["covered"] == 2 * SCENARIO.cells.covered
-    assert found.cells["coverable"] == 2 * SCENARIO.cells.coverable
+    assert found.coverage.covered == 2 * SCENARIO.cells.covered
+    assert found.coverage.coverable == 2 * SCENARIO.cells.coverable
     assert found.findings == 12
 
 
@@ -40,14 +42,14 @@ def test_the_title_counts_only_new_problems() -> None:
     both = Report(scenarios=(known(SCENARIO), REPORT.scenarios[1]))
     assert overview(both).problems == {"known": 3, "new": 3}
     assert_message(overview(both).title, "3", "2400")
-    assert_message(overview(Report(scenarios=(known(SCENARIO),))).title, "1200")
-    assert verdict(known(SCENARIO)) == "known problems"
+    assert_message(overview(Report(scenarios=(known(COMPLETE),))).title, "1200")
+    assert verdict(known(COMPLETE)) == "known problems"
 
 
 @pytest.mark.parametrize(
     ("update", "title"),
     [
-        ({"status": "clean", "incomplete": ()}, "No problems in"),
+        ({"status": "clean", "incomplete": ()}, "Passed: no problems in"),
         ({"status": "incomplete"}, "Incomplete: no problems in"),
         ({"status": "error"}, "Harness error after"),
         ({"status": "clean", "expected_met": False}, "Not as expected: no problems in"),

@@ -19,8 +19,9 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.notice import Notice, incomplete, note
 from sagaproof._report.build.cells import GLYPHS, CellState
 from sagaproof._report.build.scenario import build
-from sagaproof._report.html.grid import MEANINGS, state_label
-from sagaproof._report.html.page import CheckView, as_html, check_table
+from sagaproof._report.html.check_table import CheckView, check_table
+from sagaproof._report.html.coverage import LOOKS
+from sagaproof._report.html.page import as_html
 from sagaproof._report.html.problem import short_places
 from sagaproof._report.schema import CheckPart, Report, SettingsPart, WarningPart
 from sagaproof._report.timeline.faults import meaning_of
@@ -136,11 +137,12 @@ def test_the_head_of_each_column_says_what_the_fault_is(report: Report) -> None:
     assert {FAULTS[fault].meaning for fault in report.scenarios[0].grid.faults} <= titles
 
 
-def test_the_page_says_what_each_state_of_a_cell_means(report: Report) -> None:
-    text = " ".join(Page(as_html(report)).text.split())
+def test_the_legend_of_a_grid_says_what_each_state_of_a_cell_means() -> None:
+    [figure] = re.findall(r"<figure.*</figure>", as_html(made(scenarios=1)), re.DOTALL)
+    text = " ".join(Page(figure).text.split())
     for state in CellState:
         if state is not CellState.NOT_APPLICABLE:
-            assert f"{GLYPHS[state]} {state_label(state)}{MEANINGS[state]}" in text
+            assert f"{GLYPHS[state]} {LOOKS[state].label} {LOOKS[state].meaning}" in text
 
 
 def test_runs_are_counted_apart_from_what_is_judged_over_all_of_them() -> None:
@@ -212,7 +214,7 @@ def test_a_problem_reads_like_a_compiler_error_and_precedes_the_coverage() -> No
         problem.fix,
         example.replay,
         scenario.problems[-1].fix,
-        "Faults by step",
+        "Coverage grid",
     ):
         assert part in text[position:]
         position = text.index(part, position)
@@ -250,7 +252,7 @@ def test_a_pass_shows_its_level_the_next_one_and_its_warnings(report: Report) ->
     settings = scenario.settings.model_copy(update={"level": "basic"})
     update = {"status": "clean", "problems": (), "findings": (), "warnings": (warning,), "settings": settings}
     text = text_of(scenario.model_copy(update=update))
-    assert "passed level basic 1 warning" in text
+    assert f"Passed: no problems in {scenario.runs} runs {scenario.name} level basic has warnings" in text
     assert "--level standard" in text
     assert f"warning {EVIL} [unknown-outcome] again" in text
 
@@ -263,7 +265,7 @@ def test_plans_that_extend_a_failing_plan_are_not_shown_as_a_gap() -> None:
         return text_of(scenario.model_copy(update={"tally": (row,)}))
 
     def totals(text: str) -> str:
-        return text.partition("700 pruned; ")[2].partition(" 184 of 229")[0]
+        return text.partition("700 pruned; ")[2].partition(". A plan")[0]
 
     assert_message(totals(with_skipped(8)), 8)
     assert not re.search(r"; \d+ not tried", with_skipped(8))

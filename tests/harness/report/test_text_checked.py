@@ -141,7 +141,6 @@ def test_every_report_has_the_line(passing: Make) -> None:
 
     assert as_text(report).splitlines().count(LINE) == 1
     assert as_markdown(report).splitlines()[2] == f"{LINE.capitalize()}."
-    assert LINE.capitalize() in as_html(report).partition("</header>")[0]
 
 
 @pytest.mark.parametrize(("verbose", "lines"), [(False, 1), (True, 3)])

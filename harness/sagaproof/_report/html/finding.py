@@ -8,6 +8,7 @@ from itertools import takewhile
 from typing import Final, NamedTuple
 
 from sagaproof._report.findings import Group, group_by_run, is_new
+from sagaproof._report.html.effect_text import plain_effect
 from sagaproof._report.html.state import Leftover, StateRow, leftovers, state_rows
 from sagaproof._report.problems import problem_id_of
 from sagaproof._report.schema import FindingPart, ScenarioPart, Step, ToldPart
@@ -69,7 +70,7 @@ class Row(NamedTuple):
     @property
     def text(self) -> str:
         """The text shown in the lane."""
-        return self.step.happened or self.step.remark or "sent"
+        return plain_effect(self.step.happened) or self.step.remark or "sent"
 
 
 class Lanes(NamedTuple):
@@ -164,7 +165,8 @@ def cards(scenario: ScenarioPart, findings: Mapping[str, FindingPart]) -> list[C
 
 def _card(group: Group, scenario: ScenarioPart, anchor_of: Mapping[int, str]) -> CardView:
     lead = group.lead
-    here, there = contrast(lead.twin.here, lead.twin.there) if lead.twin else contrast("", "")
+    compared = (lead.twin.here, lead.twin.there) if lead.twin else ("", "")
+    here, there = contrast(*map(plain_effect, compared))
     return CardView(
         anchor=anchor_of[id(lead)],
         lead=lead,

@@ -7,27 +7,17 @@ from itertools import product
 from typing import Final, NamedTuple, TypeAlias
 
 from sagaproof._model.fault_table import FAULTS
-from sagaproof._report.build.cells import GLYPHS, CellState
 from sagaproof._report.formatting import plural
-from sagaproof._report.schema import FindingPart, GridCellPart, GridPart
+from sagaproof._report.html.coverage import LOOKS, Look, shown_state
+from sagaproof._report.schema import FindingPart, GridCellPart, GridPart, GridRowPart
 
 _Position: TypeAlias = tuple[int, int]
 _CRASH: Final = "crash"
-MEANINGS: Final[Mapping[CellState, str]] = {
-    CellState.HELD: "every run with this fault passed all checks",
-    CellState.VIOLATED: "at least one run with this fault violated a check",
-    CellState.INERT: "the saga could not notice the fault, and behaved as it does without it",
-    CellState.PRUNED: "an equivalent fault was injected instead; red if that run violated a check",
-    CellState.EXCLUDED: "excluded by the settings, or not possible in this test",
-    CellState.SKIPPED: "not tried, because the budget ran out or the test stopped early",
-    CellState.UNREACHABLE: "no run within the level and the limit on faults can inject this fault here",
-}
-_LABELS: Final = {"held": "passed", "inert": "no effect"}
 
 
 def state_label(state: str) -> str:
     """Return the word that the page shows for the JSON state of a cell or a check."""
-    return _LABELS.get(state, state)
+    return LOOKS[state].label if state in LOOKS else state
 
 
 class CellView(NamedTuple):
@@ -84,16 +74,18 @@ def _by_cell(findings: Mapping[str, FindingPart]) -> dict[tuple[str, str], list[
     return found
 
 
-def _title(cell: GridCellPart) -> str:
+def _title(cell: GridCellPart, state: str) -> str:
     if cell.state == "not applicable":
         return ""
     plan = "" if cell.plan is None else f"\nexample: {cell.plan or 'no fault'}"
     script = "" if cell.script in (None, "opaque") or not plan else f" ({cell.script})"
-    return f"{state_label(cell.state)}: {_counts_text(cell)}{plan}{script}"
+    return f"{state_label(state)}: {_counts_text(cell, state)}{plan}{script}"
 
 
-def _counts_text(cell: GridCellPart) -> str:
+def _counts_text(cell: GridCellPart, state: str) -> str:
     runs = plural(cell.runs, "run")
+    if state == "unchecked":
+        return f"{runs} had this fault"
     if cell.state == "held":
         return f"{runs} with this fault violated no check"
     if cell.state == "violated":
@@ -123,13 +115,13 @@ class StepView(NamedTuple):
     rows: tuple[RowView, ...]
 
 
-class LegendRow(NamedTuple):
-    """A cell state with its count and meaning."""
+class FoldedRow(NamedTuple):
+    """A row without a reachable cell, and the reasons that its cells give."""
 
-    glyph: str
-    state: str
-    cells: int
-    meaning: str
+    operation: str
+    label: str
+    place: str
+    reasons: tuple[str, ...]
 
 
 class GridView(NamedTuple):
@@ -137,11 +129,30 @@ class GridView(NamedTuple):
 
     faults: tuple[tuple[str, ...], tuple[str, ...]]
     steps: tuple[StepView, ...]
-    legend: tuple[LegendRow, ...]
+    folded: tuple[FoldedRow, ...]
+
+    @property
+    def rows(self) -> list[RowView]:
+        """The rows that are shown."""
+        return [row for step in self.steps for row in step.rows]
+
+    @property
+    def legend(self) -> list[Look]:
+        """The states that the shown cells have."""
+        states = {cell.state for row in self.rows for cell in row.cells}
+        return [look for look in LOOKS.values() if look.state in states]
+
+    @property
+    def has_blanks(self) -> bool:
+        """Whether some fault does not apply to some row."""
+        return any(cell.state not in LOOKS for row in self.rows for cell in row.cells)
 
 
-def grid_view(grid: GridPart, findings: Mapping[str, FindingPart], anchor: str) -> GridView:
+def grid_view(
+    whole: GridPart, findings: Mapping[str, FindingPart], anchor: str, *, is_checked: bool = True
+) -> GridView:
     """Build the view of a grid. `findings` is keyed by anchor; `anchor` prefixes those of cells."""
+    grid = whole.model_copy(update={"rows": tuple(filter(_is_reachable, whole.rows))})
     crashes = [fault for fault in grid.faults if fault in FAULTS and FAULTS[fault].family == _CRASH]
     others = [fault for fault in grid.faults if fault not in crashes]
     order = [grid.faults.index(fault) for fault in (*others, *crashes)]
@@ -151,10 +162,11 @@ def grid_view(grid: GridPart, findings: Mapping[str, FindingPart], anchor: str) 
     def view(number: int, column: int) -> CellView:
         row = grid.rows[number]
         cell = row.cells[column]
+        state = shown_state(cell, is_checked=is_checked)
         return CellView(
-            state=cell.state,
-            glyph=cell.glyph,
-            title=_title(cell),
+            state=state,
+            glyph=LOOKS[state].glyph if state in LOOKS else "",
+            title=_title(cell, state),
             suspect=cell.state == "pruned" and cell.suspect > 0,
             findings=tuple(linked.get(("/".join(row.key), grid.faults[column]), ())),
             instead=anchors[instead[number, column]] if (number, column) in instead else "",
@@ -163,17 +175,28 @@ def grid_view(grid: GridPart, findings: Mapping[str, FindingPart], anchor: str) 
 
     steps: dict[str, list[RowView]] = {}
     for number, row in enumerate(grid.rows):
-        label = f"{row.phase} retry" if row.attempt == "retry" else row.phase
-        position = "" if row.position == "before-pivot" else row.position.replace("-", " ")
         cells = tuple(view(number, column) for column in order)
-        steps.setdefault(row.operation, []).append(RowView(label, position, cells))
-    counted = [cell.state for row in grid.rows for cell in row.cells]
+        steps.setdefault(row.operation, []).append(RowView(_label(row), _place(row), cells))
     return GridView(
         (tuple(others), tuple(crashes)),
         tuple(StepView(operation, tuple(rows)) for operation, rows in steps.items()),
-        tuple(
-            LegendRow(GLYPHS[state], state.value, counted.count(state.value), MEANINGS[state])
-            for state in CellState
-            if state is not CellState.NOT_APPLICABLE and state.value in counted
-        ),
+        tuple(_folded(row) for row in whole.rows if not _is_reachable(row)),
     )
+
+
+def _is_reachable(row: GridRowPart) -> bool:
+    return any(cell.state in LOOKS and LOOKS[cell.state].is_counted for cell in row.cells)
+
+
+def _folded(row: GridRowPart) -> FoldedRow:
+    cells = [cell for cell in row.cells if cell.state != "not applicable"]
+    reasons = dict.fromkeys(f"{cell.state}: {_counts_text(cell, cell.state)}" for cell in cells)
+    return FoldedRow(row.operation, _label(row), _place(row), tuple(reasons) or ("no fault applies",))
+
+
+def _label(row: GridRowPart) -> str:
+    return f"{row.phase} retry" if row.attempt == "retry" else row.phase
+
+
+def _place(row: GridRowPart) -> str:
+    return "" if row.position == "before-pivot" else row.position.replace("-", " ")

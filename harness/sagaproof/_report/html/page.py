@@ -4,26 +4,28 @@ from __future__ import annotations
 
 import base64
 import hashlib
-from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from markupsafe import Markup
 
 from sagaproof._checks.mistakes import SEVERITIES
-from sagaproof._report.build.cells import GLYPHS
 from sagaproof._report.check_docs import effect_of, explain_command
 from sagaproof._report.failure_table import HEADINGS, cells_of, leftovers_text
 from sagaproof._report.formatting import group_by_message, plural
+from sagaproof._report.html.check_table import check_table
+from sagaproof._report.html.coverage import coverage
+from sagaproof._report.html.effect_text import plain_effect
 from sagaproof._report.html.finding import CardView, anchors, cards, outcome_text
-from sagaproof._report.html.grid import MEANINGS, grid_view, state_label
-from sagaproof._report.html.overview import level_of, overview, verdict
+from sagaproof._report.html.grid import grid_view, state_label
+from sagaproof._report.html.main_checks import main_checks
+from sagaproof._report.html.overview import overview
 from sagaproof._report.html.problem import ProblemView, by_impact, problem_views, short_places
 from sagaproof._report.html.state import value_text
-from sagaproof._report.schema import CheckPart, CodePart, FindingPart, Report, ScenarioPart, UndoCodePart
-from sagaproof._report.text.checked import report_line
-from sagaproof._report.text.lines import gaps_text, headline, level_line, tally_line
+from sagaproof._report.html.verdict import has_only_rules, is_judged, level_of, verdict
+from sagaproof._report.schema import CodePart, FindingPart, Report, ScenarioPart, UndoCodePart
+from sagaproof._report.text.lines import headline, level_line
 from sagaproof._report.text.messages import notice_messages
 from sagaproof._report.text.undo_coverage import code_lines, ranges
 from sagaproof._report.timeline.faults import meaning_of
@@ -60,14 +62,14 @@ def as_html(report: Report) -> str:
         causes=causes,
         facets=facets,
         filters=_filters(facets.values()),
-        passes=group_by_message((one.name, line) for one in report.scenarios if (line := level_line(one))),
-        checked_line=report_line(report.scenarios),
+        passes=_passed_levels(report.scenarios),
+        main_checks=main_checks(report, problems),
+        cards=every,
         script=Markup(script),  # noqa: S704  # our own file, with no report data in it
         script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
         failure_headings=HEADINGS,
         leftovers=leftovers_text(row for one in report.scenarios for row in one.failures),
         open_max=_OPEN_MAX,
-        states=[(GLYPHS[state], state.value, text) for state, text in MEANINGS.items()],
     )
 
 
@@ -85,7 +87,7 @@ def _environment() -> Environment:
     )
     found.filters.update(value=value_text, outcome=outcome_text, place=_file_names, plural=plural)
     found.filters.update(effect=effect_of, explain=explain_command, meaning=meaning_of, label=state_label)
-    found.filters.update(level=level_of)
+    found.filters.update(level=level_of, plain=plain_effect)
     return found
 
 
@@ -106,7 +108,8 @@ def _scenario_view(
         "part": scenario,
         "verdict": verdict(scenario),
         "headline": headline(scenario),
-        "tally_line": tally_line(scenario) + gaps_text(scenario),
+        "has_only_rules": has_only_rules(scenario),
+        "coverage": coverage([scenario]),
         "messages": notice_messages(scenario, verbose=True),
         "code": code_view(scenario.code),
         "checked": check_table(scenario.checks),
@@ -115,12 +118,18 @@ def _scenario_view(
         "failures": [(row, cells_of(row)) for row in scenario.failures],
         "tools": [TOOL_HEADINGS, *map(tool_cells, scenario.tools)] if scenario.tools else [],
         "leftovers": leftovers_text(scenario.failures),
-        "grid": grid_view(scenario.grid, findings, anchor),
+        "grid": grid_view(scenario.grid, findings, anchor, is_checked=is_judged(scenario)),
         "tally": [
             (row, _shares(row.run, row.pruned, row.after_failure, row.skipped - row.after_failure))
             for row in scenario.tally
         ],
     }
+
+
+def _passed_levels(scenarios: Iterable[ScenarioPart]) -> list[tuple[str, str]]:
+    """Return each line about a level that was passed, after the names of its scenarios."""
+    passes = (one for one in scenarios if verdict(one) in {"passed", "as expected"})
+    return group_by_message((one.name, line) for one in passes if (line := level_line(one)))
 
 
 def _facets(
@@ -159,41 +168,6 @@ def _shares(*counts: int) -> list[str]:
 
 def _file_names(site: str) -> str:
     return " < ".join(with_slashes(part).rpartition("/")[2] for part in site.split(" < "))
-
-
-class CheckView(NamedTuple):
-    """The per-run counts of a check, and separately its cross-run verdict."""
-
-    check: str
-    state: str
-    held: int
-    violated: int
-    not_reached: int
-    over_runs: str
-
-
-class CheckTable(NamedTuple):
-    """The applicable checks and the names of the others. `compared` is true if any is a cross-run check."""
-
-    rows: tuple[CheckView, ...]
-    others: tuple[str, ...]
-    compared: bool
-
-
-def check_table(checks: Iterable[CheckPart]) -> CheckTable:
-    """Build the table of a scenario's checks."""
-    every = tuple(checks)
-    rows = tuple(_check_view(one) for one in every if one.state != "not applicable")
-    others = tuple(one.check for one in every if one.state == "not applicable")
-    return CheckTable(rows, others, any(row.over_runs for row in rows))
-
-
-def _check_view(one: CheckPart) -> CheckView:
-    runs = Counter({"held": one.held, "violated": one.violated, "not reached": one.not_reached})
-    runs.subtract(filter(None, (one.over_runs,)))
-    return CheckView(
-        one.check, one.state, runs["held"], runs["violated"], runs["not reached"], one.over_runs or ""
-    )
 
 
 def code_view(part: CodePart | None) -> dict[str, Any] | None:

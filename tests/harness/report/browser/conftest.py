@@ -55,7 +55,7 @@ def browser() -> Iterator[Browser]:
     with sync_playwright() as playwright:
         started = playwright.chromium.launch(
             executable_path=program,
-            args=["--no-sandbox", "--disable-dev-shm-usage"],
+            args=["--no-sandbox", "--disable-dev-shm-usage", "--disable-background-networking"],
             env={name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")},
         )
         yield started

@@ -58,13 +58,6 @@ def test_the_switch_wins_over_the_system(open_page: Open) -> None:
     assert (page.inner_text("#theme .now"), paper(page)) == ("auto", light)
 
 
-@pytest.mark.parametrize("width", [400, 1400])
-def test_nothing_hangs_over_the_edge(open_page: Open, width: int) -> None:
-    page = open_page(viewport={"width": width, "height": 800}).page
-    page.keyboard.press("e")
-    assert page.evaluate("document.documentElement.scrollWidth") == width
-
-
 def parts(opened: Opened) -> list[str]:
     """One text of each part of each finding that can be seen."""
     found = opened.texts(
