@@ -40,9 +40,8 @@ def level_of(scenario: ScenarioPart) -> str:
 
 
 def has_only_rules(scenario: ScenarioPart) -> bool:
-    """Return whether an audit has applied its rules to the scenario, and no checks."""
-    is_audited = any(row.action for row in scenario.failures) and not scenario.tools
-    return not _checks_without_rules(scenario) and (is_audited or bool(scenario.checks))
+    """Return whether a scenario has a result without any check, which it then owes to an audit's rules."""
+    return scenario.status in {"clean", "findings"} and not _checks_without_rules(scenario)
 
 
 def _checks_without_rules(scenario: ScenarioPart) -> list[CheckPart]:
