@@ -1,7 +1,7 @@
 """Take the pictures of the HTML report: `./dev exec python tests/docs/screenshot.py`.
 
-They show the first audit of the manual and the coverage grid of the README's test. Chromium is needed;
-`./dev tools` installs it.
+They show the first audit of the manual and the coverage grid of the README's machine, with its legend.
+Chromium is needed; `./dev tools` installs it.
 """
 
 import re
@@ -11,9 +11,10 @@ import sys
 import tempfile
 from pathlib import Path
 
-from playwright.sync_api import sync_playwright
+from playwright.sync_api import Page, sync_playwright
 
 REPO = Path(__file__).parents[2]
+WIDTH = 1300
 
 
 def write_report(folder: Path, page: str, files: list[str], *flags: str) -> Path:
@@ -24,21 +25,38 @@ def write_report(folder: Path, page: str, files: list[str], *flags: str) -> Path
         source = re.search(rf"^```python\n(# {name}\n.*?)^```$", text, re.DOTALL | re.MULTILINE)[1]
         (folder / name).write_text(source, encoding="utf-8")
     command = [sys.executable, "-m", "pytest", *flags, "--saga-report=report", "--saga-stable"]
-    subprocess.run(command, cwd=folder, stdout=subprocess.DEVNULL, check=False)  # it has findings
+    subprocess.run(command, cwd=folder, stdout=subprocess.DEVNULL, check=False)  # an audit has findings
     return folder / "report" / "report.html"
+
+
+def shoot_audit(page: Page, folder: Path) -> None:
+    """Show the page from its top to the end of the first problem."""
+    files = ["checkout.py", "test_checkout.py"]
+    page.goto(write_report(folder, "docs/guides/audit.md", files, "--saga-audit").as_uri())
+    problem = page.locator(".problem").first.bounding_box()
+    clip = {"x": 0, "y": 0, "width": WIDTH, "height": problem["y"] + problem["height"] + 20}
+    page.screenshot(path=REPO / "docs/report.png", full_page=True, clip=clip, scale="css")
+
+
+def shoot_grid(page: Page, folder: Path) -> None:
+    """Show the grid with a margin, and with its legend wrapped to about the same width."""
+    page.goto(write_report(folder, "README.md", ["test_agent.py"]).as_uri())
+    if not page.locator(".verdict.passed").count():
+        sys.exit(f"The README's machine does not pass: {page.inner_text('h1')}")
+    width = max(page.locator("table.grid").bounding_box()["width"], 640)
+    figure = page.locator(".grid-figure")
+    figure.evaluate(f"figure => figure.style = 'box-sizing: content-box; width: {width}px; padding: 16px'")
+    figure.screenshot(path=REPO / "docs/grid.png")
 
 
 def main() -> None:
     with tempfile.TemporaryDirectory() as folder, sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
-        page = browser.new_page(viewport={"width": 1100, "height": 690})
-        files = ["checkout.py", "test_checkout.py"]
-        page.goto(write_report(Path(folder, "audit"), "docs/guides/audit.md", files, "--saga-audit").as_uri())
-        page.screenshot(path=REPO / "docs/report.png")
-        page.goto(write_report(Path(folder, "grid"), "README.md", ["test_support.py"]).as_uri())
-        page.evaluate("document.querySelectorAll('details').forEach(one => one.open = true)")
-        page.locator("table.grid").evaluate("grid => grid.style.border = '16px solid white'")
-        page.locator("table.grid").screenshot(path=REPO / "docs/grid.png")
+        browser = playwright.chromium.launch(
+            executable_path=shutil.which("chromium"), args=["--disable-background-networking"]
+        )
+        page = browser.new_page(viewport={"width": WIDTH, "height": 900}, device_scale_factor=1.5)
+        shoot_audit(page, Path(folder, "audit"))
+        shoot_grid(page, Path(folder, "grid"))
         browser.close()
 
 
