@@ -47,6 +47,7 @@ _SHORT_WAIT_S: Final = 1.0
 
 def busy_threads(besides: AbstractSet[int] = frozenset()) -> frozenset[int]:
     """The idents of all threads except idle workers and `besides`. The calling thread counts as busy."""
+    besides = besides | {thread.ident or 0 for thread in threading.enumerate() if is_available_worker(thread)}
     return frozenset(
         ident for ident, frame in stacks().items() if ident not in besides and not is_idle(frame)
     )
@@ -120,6 +121,14 @@ def is_shared_worker(thread: threading.Thread) -> bool:
     Such a worker outlives the loop that started it, and anyio replaces its pool in a forked child.
     """
     return _is_anyio_worker(thread) and not hasattr(thread, "loop")
+
+
+def is_available_worker(thread: threading.Thread) -> bool:
+    """Whether a shared worker can be given the next job.
+
+    That is so from just before it delivers a result, and so the next run may begin while it still looks busy.
+    """
+    return is_shared_worker(thread) and thread in require(require(thread, "pool"), "idle_workers")
 
 
 def idle_pools() -> dict[int, ThreadPoolExecutor | None]:

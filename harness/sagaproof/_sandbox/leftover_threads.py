@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 from sagaproof._sandbox import real_time
 from sagaproof._sandbox.call_sites import site_of_frame, stacks
 from sagaproof._sandbox.cpu_time import CpuAwareStopwatch
-from sagaproof._sandbox.idle_threads import is_idle, is_shared_worker
+from sagaproof._sandbox.idle_threads import is_available_worker, is_idle
 from sagaproof._sandbox.thread_pools import jobs_about_to_start, used_workers
 
 JOIN_S: Final = 0.2
@@ -45,7 +45,7 @@ class ThreadsOfRun:
     def begin(self) -> None:
         """Record the threads that do not belong to the run."""
         self._before = frozenset(threading.enumerate())
-        self._available = {thread for thread in self._before if is_shared_worker(thread) and _is_idle(thread)}
+        self._available = set(filter(is_available_worker, self._before))
         used_workers.clear()
 
     def end(self) -> tuple[Straggler, ...]:

@@ -178,6 +178,20 @@ def test_time_does_not_jump_while_anyio_works_in_a_thread() -> None:
     assert clock.elapsed == 0
 
 
+def test_a_worker_of_anyio_that_is_still_finishing_the_previous_run_is_awaited(monkeypatch) -> None:
+    next_run = threading.Event()
+
+    def linger() -> None:
+        monkeypatch.setattr(threading.current_thread().queue, "task_done", lambda: next_run.wait())  # noqa: PLW0108
+
+    async def main() -> str:
+        next_run.set()
+        return await anyio.to_thread.run_sync(take_real_time)
+
+    run(anyio.to_thread.run_sync(linger))
+    assert run(main()) == "worked"
+
+
 def test_an_idle_worker_of_anyio_does_not_hold_time(monkeypatch) -> None:
     real_waits, patience = {}, LoopWaiter._patience
 
