@@ -72,6 +72,10 @@ def test_each_rule_is_counted_unreached_or_skipped(passing: Make, held: Any, rul
     assert report_line([passing(*held)]) == f"checked 9 of 9 cells; {rules}"
 
 
+def test_an_audit_that_ran_no_check_has_neither_checked_nor_skipped_any(passing: Make) -> None:
+    assert report_line([passing()]) == ""
+
+
 def test_violations_count_as_judged_and_vacuous_runs_do_not(passing: Make) -> None:
     checks = (check(SLUGS[0], 5, violated=2, vacuous=1), check(SLUGS[1], 4, vacuous=4), check(SLUGS[2], 3))
 

@@ -45,6 +45,8 @@ def checked_by(scenario: ScenarioPart) -> Checked | None:
     has_passed = not scenario.exit_code and (scenario.status == "clean" or has_only_known)
     if not has_passed or scenario.replayed is not None:
         return None
+    if not scenario.checks:
+        return None  # an audit has applied only its rules
     checks = [one for one in scenario.checks if one.check in _RULES]
     return {
         "covered": scenario.cells.covered,
