@@ -5,12 +5,15 @@ makes it call 3.
 """
 
 import copy
+import sys
 
 import pytest
 from tests.harness.model.updates.support import effects
 from tests.stories import told, told_by_agent, told_together
 
 from sagaproof import ToolError
+from sagaproof._intercept.tagging import tagged
+from sagaproof._model.claim import CallTag
 from sagaproof._model.event import (
     Applied,
     Ended,
@@ -106,6 +109,24 @@ def test_an_exception_and_its_wrapper_may_name_the_same_call():
     assert calls_of(history.ending.errors) == [4, 4, 1]
 
 
+def test_a_wrapper_does_not_stand_for_a_later_call_that_the_gate_took_for_the_same():
+    def wrap(_world):
+        wrapper = copy.copy(sys.exception())
+        wrapper.__cause__ = sys.exception()
+        raise RuntimeError("rolled back") from wrapper
+
+    history = told(f"{SPLIT} !503 or pass, wrap", extras={"wrap": wrap})
+    assert calls_of(history.ending.errors) == [None, 1, 1]
+
+
+def test_an_exception_that_was_kept_from_another_run_names_the_first_attempt():
+    def raise_kept(_world):
+        raise tagged(RuntimeError(), CallTag(1, attempt=9)) from None
+
+    history = told(f"{SPLIT}, kept", extras={"kept": raise_kept})
+    assert calls_of(history.ending.errors) == [1]
+
+
 def test_a_second_response_to_an_attempt_stays_with_its_call():
     def respond_again(world):
         world.state.log.append(world.state.log[-1])
@@ -129,7 +150,7 @@ def test_a_call_that_a_crash_has_cut_off_has_raised_nothing():
         (f"{STEPS} !timeout or pass, {AGAIN} !503 or log", [[3]]),
     ],
 )
-def test_a_log_record_names_the_latest_failure_before_it(story, logged):
+def test_a_log_record_names_the_call_whose_exception_it_has(story, logged):
     assert [calls_of(record.errors) for record in told(story).logs] == logged
 
 
