@@ -12,8 +12,10 @@ from __future__ import annotations
 import inspect
 import os
 import sys
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterator, Sequence
+from importlib.machinery import ModuleSpec, PathFinder
 from pathlib import Path
+from types import ModuleType
 from typing import TYPE_CHECKING
 
 import pytest
@@ -51,11 +53,14 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_load_initial_conftests(
     early_config: pytest.Config, parser: pytest.Parser, args: list[str]
 ) -> Generator[None, object, object]:
-    """Choose the coverage core, and suggest a correction for a misspelled option.
+    """Prepare our imports, choose the coverage core, and suggest a correction for a misspelled option.
 
     The core must be chosen here, before pytest-cov starts measuring. Options are checked after the conftest
     files are loaded, because those may declare similar ones.
     """
+    finder = _PlainImports()
+    sys.meta_path.insert(0, finder)
+    early_config.add_cleanup(finder.remove)
     if sys.version_info >= _SYSMON_SINCE and _measures_coverage(early_config, args):
         os.environ.setdefault("COVERAGE_CORE", "ctrace")
     loaded = yield
@@ -65,6 +70,25 @@ def pytest_load_initial_conftests(
 
         reject_unknown_flags(parser, args, flags)
     return loaded
+
+
+class _PlainImports:
+    """Finds our modules before pytest does, which rewrites the assertions of each package that has a plugin.
+
+    Ours have nothing to tell a user. pytest would ignore the bytecode from the installation, compile hundreds
+    of modules again in each session that cannot write a cache, and load even a cached one more slowly.
+    The two packages themselves are left to pytest, or a second session in the process would warn about them.
+    """
+
+    def find_spec(
+        self, fullname: str, path: Sequence[str] | None = None, target: ModuleType | None = None
+    ) -> ModuleSpec | None:
+        is_ours = fullname.startswith(("sagaproof.", "sagaproof_fakes."))
+        return PathFinder.find_spec(fullname, path, target) if is_ours else None
+
+    def remove(self) -> None:
+        if self in sys.meta_path:
+            sys.meta_path.remove(self)
 
 
 @pytest.hookimpl(tryfirst=True)  # before Hypothesis loads the profile

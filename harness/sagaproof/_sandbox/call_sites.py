@@ -27,6 +27,7 @@ _LOOP_WAITS: Final = frozenset({"asyncio.locks", "asyncio.queues", "asyncio.task
 _FOREIGN: Final = tuple(
     {
         _HERE,
+        str(Path(_HERE).with_name("_sagaproof_pytest.py")),  # each import in a saga passes its finder
         *(sysconfig.get_paths()[name] for name in ("purelib", "platlib", "stdlib", "platstdlib")),
         sysconfig.get_path("scripts") + os.sep,  # the launcher of pytest is at the bottom of every stack
     }

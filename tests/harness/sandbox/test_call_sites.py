@@ -12,6 +12,7 @@ import pytest
 import tenacity
 from tests.stdlib_patches import patch_for_sagaproof
 
+import _sagaproof_pytest
 from sagaproof._sandbox.call_sites import caller_site, is_foreign, stacks
 
 
@@ -56,6 +57,7 @@ def test_code_of_a_script_without_a_module_file_is_the_users() -> None:
 
 def test_standard_library_and_packages_are_foreign() -> None:
     assert is_foreign(json.__file__)
+    assert is_foreign(_sagaproof_pytest.__file__)
     assert is_foreign("<string>")
     assert not is_foreign(__file__)
 
