@@ -384,18 +384,23 @@ class PytestSession:
     def pytest_runtest_makereport(
         self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-        report = yield
-        if report.sections and not is_copy(item) and exploration_of(getattr(item, "obj", None)):
+        error = None if call.excinfo is None else call.excinfo.value
+        exploration = exploration_of(getattr(item, "obj", None))
+        has_result = call.when == "call" and not is_copy(item) and item.nodeid in self._unreported
+        failure = None
+        if has_result and isinstance(error, CampaignFailed) and exploration is not None:
+            failure = plain_failure(error.text, *exploration.site)
+        with _without_traceback(item, failure):
+            report = yield
+        if report.sections and not is_copy(item) and exploration is not None:
             names = None if self._options is None else self._options.project.redact
             redactor = item.stash.get(_REDACTOR, None) or Redactor(names or ())
             report.sections = [(title, redactor.text(text)) for title, text in report.sections]
-        if call.when != "call" or is_copy(item) or item.nodeid not in self._unreported:
+        if not has_result:
             return report
         report.sagaproof = self._unreported.pop(item.nodeid)  # type: ignore[attr-defined]  # travels with the report
-        error = None if call.excinfo is None else call.excinfo.value
-        exploration = exploration_of(getattr(item, "obj", None))
         if isinstance(error, CampaignFailed) and exploration is not None:
-            report.longrepr = plain_failure(error.text, *exploration.site)
+            report.longrepr = failure
             if exploration.agent is not None and error.campaign is not None and not error.campaign.errors:
                 self._omit_captured_output(report)
         return report
@@ -558,6 +563,18 @@ class FaultFreeWorld:
         lines = [f"broken invariant: {text}" for text in dict.fromkeys(self._mounts.broken_invariants())]
         if lines:
             pytest.fail("\n".join(lines), pytrace=False)
+
+
+@contextmanager
+def _without_traceback(item: pytest.Item, failure: Any) -> Iterator[None]:
+    """Give pytest the `failure` of a test, if there is one, so that it formats no traceback in vain.
+
+    To find the source of the first one, it resolves the path of every module.
+    """
+    with pytest.MonkeyPatch.context() as patch:
+        if failure is not None:
+            patch.setitem(vars(item), "repr_failure", lambda *_, **__: failure)
+        yield
 
 
 def _with_forecast(item: pytest.Item, progress_line: ProgressLine | None) -> Forecast | ProgressLine | None:
