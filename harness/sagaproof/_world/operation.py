@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from math import inf
 from types import UnionType
 from typing import Any, ParamSpec, TypeVar, Union, get_args, get_origin, get_type_hints
@@ -220,10 +221,9 @@ def undo_of(name: str, operations: Mapping[str, Declared]) -> Declared | None:
 
 
 def _declare(owner: type, system: str, name: str, fn: Callable[..., Any], mark: _Mark) -> Declared:
-    params = inspect.signature(fn).parameters
+    params, hints = _signature(fn)
     more = [p for p in params if params[p].kind is inspect.Parameter.VAR_KEYWORD]
     names = [p for p in params if p not in {"self", "if_match", *more}]
-    hints = get_type_hints(fn)
     required = frozenset(p for p in names if params[p].default is inspect.Parameter.empty)
     keyed = mark.cls > EffectClass.READ if mark.keyed is None else mark.keyed
     described = Operation(
@@ -233,6 +233,12 @@ def _declare(owner: type, system: str, name: str, fn: Callable[..., Any], mark: 
     )  # fmt: skip
     types = {p: _json_types(hints.get(p, Any)) for p in names}
     return Declared(described, fn, mark.route, mark.status, types, required, "if_match" in params, bool(more))
+
+
+@lru_cache(maxsize=256)
+def _signature(fn: Callable[..., Any]) -> tuple[Mapping[str, inspect.Parameter], Mapping[str, Any]]:
+    """Return the parameters and type hints. Each subclass declares the operations that it inherits again."""
+    return inspect.signature(fn).parameters, get_type_hints(fn)
 
 
 def _traits(mark: _Mark) -> frozenset[str]:
