@@ -15,7 +15,6 @@ from typing import Any, TypeAlias, TypeVar
 from sagaproof._intercept.databases.declaration import DatabaseSpec
 from sagaproof._intercept.databases.system import Database
 from sagaproof._rest.declaration import RestService
-from sagaproof._rest.dialect import rest_system
 from sagaproof._rest.fake import RestFake
 from sagaproof._search.scenario import Scenario
 from sagaproof._wire.declarations import ObservedService
@@ -164,6 +163,8 @@ def _system(spec: SystemSpec) -> System:
     if isinstance(made, ObservedService):
         system = ObservedSystem(made)
     elif isinstance(made, RestService):
+        from sagaproof._rest.dialect import rest_system  # noqa: PLC0415  # slow to import
+
         system = rest_system(made)
     elif isinstance(made, DatabaseSpec):
         system = Database(made)

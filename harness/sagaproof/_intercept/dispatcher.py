@@ -30,7 +30,7 @@ from sagaproof._intercept.unobserved import (
     pointer_to_request,
 )
 from sagaproof._model.fault import REDIRECTS, Observed
-from sagaproof._rest.dialect import RestDialect
+from sagaproof._rest.fake import rest_dialect_of
 from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._sandbox.greenlet_bridge import bridged, wait
 from sagaproof._wire.arguments import InvalidRequest
@@ -44,7 +44,7 @@ from sagaproof._wire.redirect import result_page, see_other
 from sagaproof._wire.suggestions import advice_for_service, advice_for_write, quoted
 from sagaproof._wire.vendor import lacks_route
 from sagaproof._world.delivery import Delivery
-from sagaproof._world.system import System, dialect_of
+from sagaproof._world.system import System
 from sagaproof.errors import UsageError
 
 if TYPE_CHECKING:
@@ -108,7 +108,7 @@ class Dispatcher:
                 raise UsageError(
                     f"hosts= names the observed service {system.name!r}", advice="Pass its URL to observed()."
                 )
-        self._rest = [one for one in map(dialect_of, systems.values()) if isinstance(one, RestDialect)]
+        self._rest = [one for one in map(rest_dialect_of, systems.values()) if one is not None]
         for dialect in self._rest:
             dialect.world = lambda: gate().world
             if dialect.fake.name in hosts:

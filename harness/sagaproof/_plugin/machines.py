@@ -10,7 +10,6 @@ from typing import Any, Final, TypedDict
 import pytest
 
 from sagaproof._api.pytest_compat import plain_failure
-from sagaproof._machine.run_script import Found
 from sagaproof._machine.vacuous import VacuousMachine
 from sagaproof._model.notice import harness_error
 from sagaproof._plugin.regression_file import append_tests
@@ -134,9 +133,15 @@ def _leaves(error: BaseException) -> list[BaseException]:
     return [error]
 
 
+def _is_problem(error: BaseException) -> bool:
+    from sagaproof._machine.run_script import Found  # noqa: PLC0415  # loaded only if there is a machine
+
+    return isinstance(error, Found)
+
+
 def are_problems(error: BaseException | None) -> bool:
     """Return whether an exception consists only of problems that a machine found."""
-    return error is not None and all(isinstance(one, Found) for one in _leaves(error))
+    return error is not None and all(map(_is_problem, _leaves(error)))
 
 
 def record_failure(campaign: Campaign, error: BaseException) -> None:
@@ -144,7 +149,7 @@ def record_failure(campaign: Campaign, error: BaseException) -> None:
     for one in _leaves(error):
         if isinstance(one, SagaproofError):
             Collector(campaign).add(harness_error(one))
-        elif not isinstance(one, Found):
+        elif not _is_problem(one):
             first_line = str(one).partition("\n")[0]
             Collector(campaign).incomplete(f"the test ended with {type(one).__name__}: {first_line}")
 

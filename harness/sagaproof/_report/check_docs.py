@@ -86,7 +86,8 @@ def error_pages() -> dict[str, str]:
 
 def explain_command(slug: str) -> str:
     """Return the command that explains a problem, a check or an error, or "" for a custom check."""
-    is_built_in = slug in {*Mistake, NoLeftovers.slug} or slug in explanations() or slug in error_pages()
+    checks = (check.slug for check in catalogue.ALL)  # `explanations` would read all of their pages
+    is_built_in = slug in {*Mistake, NoLeftovers.slug, *checks} or slug in error_pages()
     return f"sagaproof explain {slug}" if is_built_in else ""
 
 

@@ -10,10 +10,15 @@ from pathlib import Path
 from typing import Final
 
 from sagaproof._input import REPORT_BYTES_MAX, read_text
-from sagaproof._report.html.page import as_html
 from sagaproof._report.json_file import as_json, from_json
 from sagaproof._report.schema import Report
 from sagaproof.errors import UsageError, suggest
+
+
+def _as_html(report: Report) -> str:
+    from sagaproof._report.html.page import as_html  # noqa: PLC0415  # most sessions write no page
+
+    return as_html(report)
 
 
 def _as_text(report: Report) -> str:
@@ -24,7 +29,7 @@ def _as_text(report: Report) -> str:
 
 _RENDERERS: Final[Mapping[str, tuple[str, Callable[[Report], str]]]] = {
     "json": ("report.json", as_json),
-    "html": ("report.html", as_html),
+    "html": ("report.html", _as_html),
     "text": ("console.txt", _as_text),
 }
 FORMATS: Final = tuple(_RENDERERS)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 
 from sagaproof._model.notice import Notice
-from sagaproof._rest.dialect import RestDialect
+from sagaproof._rest.fake import rest_dialect_of
 from sagaproof._wire.declarations import ObservedService
 from sagaproof._wire.observed import ObservedSystem
 from sagaproof._wire.vendor import VendorDialect
@@ -22,8 +22,9 @@ def uncalled_services(
     reached = {operation.partition(".")[0] for operation in called}
     for system in systems:
         if system.name in reached:
-            declaring = dialect_of(system) or system
-            if isinstance(declaring, ObservedSystem | RestDialect):
+            speaker = dialect_of(system) or system
+            declaring = speaker if isinstance(speaker, ObservedSystem) else rest_dialect_of(system)
+            if declaring is not None:
                 unused = [name for name in declaring.declared_writes() if name not in called]
                 if unused:
                     yield unused_writes(unused)
