@@ -1,6 +1,7 @@
 """Each section measures what it says, at a tiny size. No test here depends on speed."""
 
 import json
+import sys
 
 import pytest
 from tests.bench import existing_tests, page
@@ -87,6 +88,31 @@ def test_the_machine_fails_the_first_draft_and_passes_the_correct_agent():
     assert "no-rollback" in figures["draft"]["now"]["problems"]
     assert figures["runtime"]["now"]["problems"] == []
     assert figures["runtime"]["now"]["cells"] > figures["runtime"]["release"]["cells"]
+
+
+def test_the_first_example_of_the_manual_and_an_empty_test_take_turns(monkeypatch):
+    start, sessions = module_of("start"), []
+    run = start.subprocess.run
+
+    def watched(command, **options):
+        done = run(command, **options)
+        sessions.append((command[-1], "[unknown-outcome]" in done.stdout))
+        return done
+
+    patch_for_sagaproof(monkeypatch, start.subprocess, "run", watched)
+    figures, _ = measured("start", rounds=2, python=sys.executable)
+
+    empty, example = ("test_nothing.py", False), ("test_order.py", True)
+    assert sessions == [empty, example, empty, example, example, empty]
+    assert figures.keys() == {"empty", "example"}
+    assert min(figures.values()) > 0
+
+
+def test_a_first_example_that_finds_no_problem_is_not_timed(monkeypatch):
+    monkeypatch.setattr(module_of("start"), "first_example", lambda: "def test_order(): raise OSError")
+
+    with pytest.raises(RuntimeError, match="OSError"):
+        measured("start", rounds=1, python=sys.executable)
 
 
 def test_only_one_session_of_a_pair_has_the_plugin(monkeypatch):
