@@ -140,7 +140,7 @@ def test_where_lines_are_seen_only_once_another_core_is_chosen_in_time(
     monkeypatch.setattr(_sagaproof_pytest, "_SYSMON_SINCE", (3, 11))
     monkeypatch.setenv("COVERAGE_CORE", "")  # to be put back
     monkeypatch.delenv("COVERAGE_CORE")
-    config: Any = SimpleNamespace(rootpath=tmp_path)
+    config: Any = SimpleNamespace(rootpath=tmp_path, add_cleanup=lambda cleanup: cleanup())
 
     next(_sagaproof_pytest.pytest_load_initial_conftests(config, pytestconfig._parser, args))
 
