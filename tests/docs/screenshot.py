@@ -30,12 +30,12 @@ def write_report(folder: Path, page: str, files: list[str], *flags: str) -> Path
 
 
 def shoot_audit(page: Page, folder: Path) -> None:
-    """Show the page from its top to the end of the first problem."""
+    """Show the page from its top to the end of the first problem's run."""
     files = ["checkout.py", "test_checkout.py"]
     page.goto(write_report(folder, "docs/guides/audit.md", files, "--saga-audit").as_uri())
-    problem = page.locator(".problem").first.bounding_box()
-    clip = {"x": 0, "y": 0, "width": WIDTH, "height": problem["y"] + problem["height"] + 20}
-    page.screenshot(path=REPO / "docs/report.png", full_page=True, clip=clip, scale="css")
+    run = page.locator(".problem table").first.bounding_box()
+    clip = {"x": 0, "y": 0, "width": WIDTH, "height": run["y"] + run["height"] + 6}
+    page.screenshot(path=REPO / "docs/report.png", full_page=True, clip=clip)
 
 
 def shoot_grid(page: Page, folder: Path) -> None:
@@ -51,12 +51,11 @@ def shoot_grid(page: Page, folder: Path) -> None:
 
 def main() -> None:
     with tempfile.TemporaryDirectory() as folder, sync_playwright() as playwright:
-        browser = playwright.chromium.launch(
-            executable_path=shutil.which("chromium"), args=["--disable-background-networking"]
-        )
-        page = browser.new_page(viewport={"width": WIDTH, "height": 900}, device_scale_factor=1.5)
-        shoot_audit(page, Path(folder, "audit"))
-        shoot_grid(page, Path(folder, "grid"))
+        flags = ["--disable-background-networking", "--disable-lcd-text"]  # grey edges compress better
+        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=flags)
+        viewport = {"width": WIDTH, "height": 900}
+        shoot_audit(browser.new_page(viewport=viewport), Path(folder, "audit"))
+        shoot_grid(browser.new_page(viewport=viewport, device_scale_factor=1.5), Path(folder, "grid"))
         browser.close()
 
 
