@@ -386,7 +386,7 @@ def _ineffective_compensation(
             list the column in ignore=."""
     elif operation.is_update:
         yield "Pass {operations} the id of the object, and the value that it had before the step."
-        yield "Read that value only once, because a retry may find the new one."
+        yield "Keep the value from before the first attempt, because a retry may read the new one."
         yield """If the field is meant to end with another value, let that value name the failure, as "failed"
             does, or list the step in {best_effort}[...] in {options}."""
     else:

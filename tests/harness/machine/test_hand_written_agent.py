@@ -399,7 +399,7 @@ def test_a_retry_that_reads_its_own_write_as_the_old_value_is_always_found(dispa
     problems = [" ".join(str(one).split()) for one in getattr(failed.value, "exceptions", [failed.value])]
     (text,) = [text for text in problems if text.startswith("ineffective-compensation")]
     assert "under crm.set_ticket_status.1=lost/2" in text
-    assert "Read that value only once" in text
+    assert "Keep the value from before the first attempt" in text
 
 
 class RestoringAll(Restoring):

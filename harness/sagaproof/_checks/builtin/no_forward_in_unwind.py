@@ -101,7 +101,7 @@ def _left_by(history: History, call: Call, began: int) -> Iterator[Effect]:
 
 def _turned_round(history: History, undo: Call, call: Call, effect: Effect) -> Verdict:
     return violated(
-        f"{reported(history)}, but {effect_text(effect)} was applied during compensation and remains",
+        f"{reported(history)}, but {effect_text(effect)} was applied after a compensation and remains",
         because=f"{call_at(call)} was called after the compensation {call_at(undo)}",
         calls=[call.index, undo.index],
     )
