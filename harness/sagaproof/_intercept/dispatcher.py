@@ -30,7 +30,7 @@ from sagaproof._intercept.unobserved import (
     pointer_to_request,
 )
 from sagaproof._model.fault import REDIRECTS, Observed
-from sagaproof._rest.fake import rest_dialect_of
+from sagaproof._rest.lookup import rest_dialect_of
 from sagaproof._sandbox.call_sites import caller_site
 from sagaproof._sandbox.greenlet_bridge import bridged, wait
 from sagaproof._wire.arguments import InvalidRequest

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import Any, Final
 
 from sagaproof._model.effect import Effect, Record
 from sagaproof._model.operation import Operation
@@ -25,12 +25,9 @@ from sagaproof._wire.request_terms import Terms
 from sagaproof._words import words_of
 from sagaproof._world.delivery import Delivery, Handled, Undone
 from sagaproof._world.operation import Declared, Refusal
-from sagaproof._world.system import System, dialect_of
+from sagaproof._world.system import System
 from sagaproof._world.table import Table
 from sagaproof.errors import UsageError
-
-if TYPE_CHECKING:
-    from sagaproof._rest.dialect import RestDialect
 
 _FIRST_ID: Final = 90_000
 _OTHER_WRITES: Final = {"create": Act.CREATE, "update": Act.UPDATE, "delete": Act.DELETE}
@@ -390,8 +387,3 @@ def _references(fields: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
 
 def _not_found(collection: str, object_id: str) -> Refusal:
     return Refusal(404, "not_found", f"there is no {collection} {object_id!r}")
-
-
-def rest_dialect_of(system: System) -> RestDialect | None:
-    """Return the dialect of a `rest()` service. Only a test that has one loads its many modules."""
-    return cast("RestDialect | None", dialect_of(system)) if isinstance(system, RestFake) else None

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 
 from sagaproof._model.notice import Notice
-from sagaproof._rest.fake import rest_dialect_of
+from sagaproof._rest.lookup import rest_dialect_of
 from sagaproof._wire.declarations import ObservedService
 from sagaproof._wire.observed import ObservedSystem
 from sagaproof._wire.vendor import VendorDialect
