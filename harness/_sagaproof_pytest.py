@@ -14,6 +14,7 @@ import os
 import sys
 from collections.abc import Generator, Iterator, Sequence
 from importlib.machinery import ModuleSpec, PathFinder
+from importlib.util import find_spec
 from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING
@@ -62,7 +63,8 @@ def pytest_load_initial_conftests(
     sys.meta_path.insert(0, finder)
     early_config.add_cleanup(finder.remove)
     if sys.version_info >= _SYSMON_SINCE and _measures_coverage(early_config, args):
-        os.environ.setdefault("COVERAGE_CORE", "ctrace")
+        # coverage.py exits if it lacks the core, as it does on a Python for which it has no binary wheel.
+        os.environ.setdefault("COVERAGE_CORE", "ctrace" if find_spec("coverage.tracer") else "pytrace")
     loaded = yield
     flags = [option.pytest_flag for option in options_for(PYTEST)]
     if any(arg.startswith("--saga") and arg.partition("=")[0] not in flags for arg in args):

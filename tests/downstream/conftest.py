@@ -40,6 +40,7 @@ FIRST_ON_PYTHON = {
         "pytest": "8.4",
         "respx": "0.22",
     },
+    "3.15": {"greenlet": "3.5.4", "pydantic": "2.14", "time-machine": "3.4"},
 }
 """Versions that replace our floors from this Python on, because the floors themselves do not run on it."""
 

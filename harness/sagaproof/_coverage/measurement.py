@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from contextlib import suppress
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Final, Protocol, Self
 
@@ -175,5 +176,5 @@ def _own() -> Coverage:
     """Create a measurement that writes no file and omits sagaproof."""
     own = Coverage(data_file=None, branch=True, config_file=False, omit=_OURS, check_preimported=False)
     with suppress(ConfigError):  # older versions lack this option, and default to the right core
-        own.set_option("run:core", "ctrace")
+        own.set_option("run:core", "ctrace" if find_spec("coverage.tracer") else "pytrace")
     return own
