@@ -10,8 +10,11 @@ import pytest
 import requests
 import respx
 from tests.campaigns import explored, fixes_of, problems, text_of
+from tests.stories import told
 
 from sagaproof import ToolError, database, explore, observed, write
+from sagaproof._checks.fate.derive import fates_of
+from sagaproof._checks.fate.record import Reason
 
 log = logging.getLogger("field-values")
 log.propagate = False
@@ -259,6 +262,12 @@ def test_a_retry_loop_around_a_read_is_no_rollback():
                     raise
 
     assert problems(on_press(saga, "press.get.1=503/all")) == {"missing-compensation"}
+
+
+def test_a_read_that_begins_a_new_attempt_is_no_rollback():
+    story = "get, status=solved, mail !422 | get !503, get, status=solved, mail !422"
+    [fate] = fates_of(told(story)).left
+    assert fate.reason is Reason.NEVER_TRIED
 
 
 def test_a_restore_that_repeats_a_failed_step_is_a_call_of_its_own_at_the_same_address():

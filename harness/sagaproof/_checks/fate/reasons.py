@@ -126,10 +126,20 @@ def _failed_look_up(history: History, effect: Effect) -> Why | None:
             if not call.ok and (call is not read or (one.called.site, one.called.callers) != place)
         ]
         is_in_rollback = any(at < attempt.position for at in (*earlier, *gave_up_at))
-        is_later = attempt.position > history.applied_at[effect.id]
+        # A read before a repetition of the step is part of a new attempt, and of no rollback.
+        is_later = attempt.position > max(history.applied_at[effect.id], _last_sent_at(history, effect))
         if is_in_rollback and is_later and mentions(words_of(read.first.args), effect.ref):
             return Why(Reason.UNDO_FAILED, read, attempt.told_position)
     return None
+
+
+def _last_sent_at(history: History, effect: Effect) -> int:
+    """Return the position at which the saga last sent the request of an effect as a step."""
+    step = history.calls[effect.call]
+    steps = (
+        call for call in history.calls if call.phase is Phase.FORWARD and history.same_request(call, step)
+    )
+    return max((call.started for call in steps), default=step.started)
 
 
 def _marks(history: History) -> list[Call]:
