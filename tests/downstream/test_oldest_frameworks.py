@@ -1,7 +1,6 @@
 """The tests of the wrappers and adapters, with the wheel beside the oldest release of each framework."""
 
 import shutil
-import sys
 import tomllib
 from dataclasses import replace
 from pathlib import Path
@@ -10,6 +9,7 @@ from xml.etree import ElementTree as ET
 
 import pytest
 from packaging.requirements import Requirement
+from tests.downstream.test_in_their_repo import PYTHONS
 
 pytestmark = pytest.mark.soak
 
@@ -72,7 +72,9 @@ def floors(name):
 
 @pytest.mark.parametrize(("name", "release"), RELEASES.items(), ids=RELEASES)
 def test_wrapper_and_adapter_work_with_the_oldest_release(name, release, theirs, tmp_path):
-    repo = theirs(Path(sys.executable), "\n".join(release.limits))
+    # Some of these releases need a pydantic that cannot be installed on the newest Python.
+    oldest_python = next(iter(PYTHONS.values()))
+    repo = theirs(oldest_python, "\n".join(release.limits))
     repo.install(*floors(name), *release.limits, "pytest-asyncio", "pytest-timeout")
     folder, results = tmp_path / "ours", tmp_path / "results.xml"
     for path in TESTS + HELPERS:
