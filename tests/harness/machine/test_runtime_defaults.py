@@ -75,6 +75,10 @@ JOURNAL_FAULTS = {
         (BOUNCE._replace(if_failed=IfFailed.GO_ON),),
         "journal.append.3=disk-full,mail.undo_send.2@1=503/4",
     ),
+    "a fence cannot be recorded, and its repetition in the same process keeps failing": (
+        (BOUNCE._replace(if_failed=IfFailed.GO_ON), REPLY._replace(call_id="c3", if_failed=IfFailed.GO_ON)),
+        "journal.append.3=disk-full,mail.undo_send.2=503/all",
+    ),
 }
 
 

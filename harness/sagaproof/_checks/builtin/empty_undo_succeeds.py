@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
 from typing import Final, NamedTuple
 
 from sagaproof._checks.analysis.agent_steps import steps_without_result
@@ -105,14 +106,14 @@ def _existed(history: History, call: Call, before: int) -> bool:
 
 
 def _repetitions(history: History, empty_undo: _EmptyUndo) -> int:
-    """Count the attempts that were made although the saga knew that there was nothing to undo."""
-    call = empty_undo.call
+    """Count the attempts that follow such a response. If one of them gets a 503, its retries are for that."""
+    equal = (call for call in history.calls if history.same_request(call, empty_undo.call))
+    attempts = sorted((one for call in equal for one in call.arrivals), key=lambda one: one.position)
     return sum(
         1
-        for other in history.calls
-        if history.same_request(other, call)
-        for arrival in other.arrivals
-        if _was_known(history, empty_undo, arrival.position)
+        for previous, attempt in pairwise(attempts)
+        if previous.told is not None and is_nothing_to_undo(previous.told)
+        if _was_known(history, empty_undo, attempt.position)
     )
 
 
