@@ -265,9 +265,15 @@ def test_a_retry_loop_around_a_read_is_no_rollback():
 
 
 def test_a_read_that_begins_a_new_attempt_is_no_rollback():
-    story = "get, status=solved, mail !422 | get !503, get, status=solved, mail !422"
+    story = "get, status=solved, mail !422 or get !503 or get + status=solved + mail !422"
     [fate] = fates_of(told(story)).left
     assert fate.reason is Reason.NEVER_TRIED
+
+
+def test_a_failed_read_of_a_rollback_is_a_failed_compensation_although_the_saga_tries_again():
+    story = "get, status=solved, mail !422 | get !503, get, status=solved, mail !422"
+    [fate] = fates_of(told(story)).left
+    assert fate.reason is Reason.UNDO_FAILED
 
 
 def test_a_restore_that_repeats_a_failed_step_is_a_call_of_its_own_at_the_same_address():

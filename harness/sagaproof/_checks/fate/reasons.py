@@ -31,7 +31,7 @@ from sagaproof._checks.fate.record import Reason
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import GaveUp
-from sagaproof._model.history import Call, History
+from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.overlap import is_cancelled_too_late
@@ -126,20 +126,24 @@ def _failed_look_up(history: History, effect: Effect) -> Why | None:
             if not call.ok and (call is not read or (one.called.site, one.called.callers) != place)
         ]
         is_in_rollback = any(at < attempt.position for at in (*earlier, *gave_up_at))
-        # A read before a repetition of the step is part of a new attempt, and of no rollback.
-        is_later = attempt.position > max(history.applied_at[effect.id], _last_sent_at(history, effect))
-        if is_in_rollback and is_later and mentions(words_of(read.first.args), effect.ref):
+        is_later = attempt.position > history.applied_at[effect.id]
+        is_about_effect = is_in_rollback and is_later and mentions(words_of(read.first.args), effect.ref)
+        if is_about_effect and not _begins_step_again(history, effect, attempt):
             return Why(Reason.UNDO_FAILED, read, attempt.told_position)
     return None
 
 
-def _last_sent_at(history: History, effect: Effect) -> int:
-    """Return the position at which the saga last sent the request of an effect as a step."""
+def _begins_step_again(history: History, effect: Effect, read: Arrival) -> bool:
+    """Return whether a read is the step's own, in a new attempt that goes on to repeat the step.
+
+    A rollback may come before such an attempt too, but it sends its read from another place.
+    """
     step = history.calls[effect.call]
-    steps = (
-        call for call in history.calls if call.phase is Phase.FORWARD and history.same_request(call, step)
-    )
-    return max((call.started for call in steps), default=step.started)
+    places = {(call.first.site, call.first.callers) for call in history.calls[: step.index]}
+    if (read.called.site, read.called.callers) not in places:
+        return False
+    later = (call for call in history.calls if call.started > read.position)
+    return any(call.phase is Phase.FORWARD and history.same_request(call, step) for call in later)
 
 
 def _marks(history: History) -> list[Call]:
