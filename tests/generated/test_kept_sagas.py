@@ -119,6 +119,15 @@ KEPT = {
         ending="raise-new",
         rejection="falls-back",
     ),
+    "a_payment_that_stays_comes_before_its_duplicate": saga(
+        "set_ticket_status=pending capture_payment=500 set_ticket_status=solved",
+        "missing-all",
+        "standard",
+        structure="exit-stack",
+        retry="loop",
+        ending="raise-new",
+        driver="agent-tells",
+    ),
 }
 
 

@@ -93,7 +93,7 @@ class _VerdictOnFates(Verdict):
 
 
 def about(fates: Sequence[Fate], verdict: Verdict) -> Verdict:
-    """Return a violation that carries the fates to which it objects. Its sentence names the first."""
+    """Return a violation that carries the fates to which it objects. Its sentence names one of them."""
     carrying = _VerdictOnFates(*verdict)
     carrying.fates = tuple(fates)
     return carrying

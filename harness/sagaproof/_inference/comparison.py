@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from sagaproof._checks.fate.cost import names_money
 from sagaproof._checks.fate.record import State
 from sagaproof._checks.mistakes import Mistake, Severity, severity_of
 from sagaproof._checks.rules.catalogue import Ruling, rulings_of
@@ -16,7 +17,7 @@ from sagaproof._model.finding import Finding, FindingKey
 from sagaproof._model.notice import Notice, incomplete, note
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
-from sagaproof._problems.cause import Cause, names_money
+from sagaproof._problems.cause import Cause
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.candidates import cells_of
 from sagaproof._search.collector import Collector, plan_size

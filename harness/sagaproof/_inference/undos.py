@@ -7,11 +7,11 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 from urllib.parse import unquote
 
+from sagaproof._checks.fate.cost import names_money
 from sagaproof._inference.guesses import ServiceGuess, WriteGuess
 from sagaproof._inference.recording import RecordedRequest
 from sagaproof._inference.write_watcher import is_secret, safe_route
 from sagaproof._model.matching import without_numbers
-from sagaproof._problems.cause import names_money
 from sagaproof._wire.declarations import Route
 from sagaproof._wire.messages import header
 from sagaproof._wire.normalize import is_opaque, leaves, plain

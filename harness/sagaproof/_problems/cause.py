@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 from sagaproof._checks.analysis.agent_steps import step_of, steps_of
 from sagaproof._checks.analysis.crash import crash_after
 from sagaproof._checks.analysis.fallbacks import fallbacks_of
+from sagaproof._checks.fate.cost import is_declared_costly, names_money
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.ineffective_undos import undo_of_earlier_state
 from sagaproof._checks.fate.policy import Policy
@@ -27,7 +28,6 @@ from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.point import Phase
 from sagaproof._problems.haste import Haste, haste_behind
 from sagaproof._problems.identity import Symptom
-from sagaproof._words import is_money_field
 
 _NEEDS_MEMORY: Final = frozenset({Mistake.INCOMPLETE_ESCALATION, Mistake.AGENT_MISINFORMED})
 
@@ -122,6 +122,7 @@ class Cause(NamedTuple):
         has_amount: Whether the request of the step has a sum of money, declared or not.
         known_severity: The severity, if a rule has seen more of the harm than the mistake says.
         shows: The plainer statements that the same findings prove. See `identity.py`.
+        earlier_step: The first step that the mistake leaves, if `step` is a later and costlier one.
     """
 
     mistake: str
@@ -133,6 +134,12 @@ class Cause(NamedTuple):
     has_amount: bool = False
     known_severity: Severity | None = None
     shows: tuple[Symptom, ...] = ()
+    earlier_step: str = ""
+
+    @property
+    def steps(self) -> tuple[str, ...]:
+        """The steps at which its findings prove the mistake, in the order of their calls."""
+        return (self.earlier_step, self.step) if self.earlier_step else (self.step,)
 
     @property
     def symptoms(self) -> tuple[Symptom, ...]:
@@ -144,10 +151,14 @@ class Cause(NamedTuple):
         symptoms = dict.fromkeys(symptom for cause in (self, *plainer) for symptom in cause.symptoms)
         return self._replace(shows=tuple(symptoms)[1:])
 
+    def in_place_of(self, first: Cause) -> Cause:
+        """Return this cause for a run that has the same mistake at an earlier and less costly step too."""
+        return self.showing(first)._replace(earlier_step="" if first.step == self.step else first.step)
+
     def severity(self, operations: Mapping[str, Operation]) -> Severity:
         """Return the severity, which is higher if the step moves money or is irreversible."""
         step = operations.get(self.step)
-        is_costly = step is not None and (step.cls is EffectClass.IRREVERSIBLE or step.amount is not None)
+        is_costly = step is not None and is_declared_costly(step)
         return self.known_severity or severity_of(self.mistake, is_costly=is_costly or self.has_amount)
 
 
@@ -299,13 +310,6 @@ class Causes:
         if not left:
             return bool(self._history.cases)
         return all(fate.visibility >= self._policy.least for fate in left)
-
-
-def names_money(value: object) -> bool:
-    """Return whether a request has a field that is named like a sum of money."""
-    if isinstance(value, Mapping):
-        return any(is_money_field(str(name)) or names_money(inner) for name, inner in value.items())
-    return isinstance(value, list | tuple) and any(map(names_money, value))
 
 
 def _was_refused(history: History, step: str) -> bool:

@@ -19,6 +19,7 @@ from sagaproof._checks.analysis.tool_hints import broken_hint
 from sagaproof._checks.analysis.uncertainty import is_confirmed
 from sagaproof._checks.base import fates_in
 from sagaproof._checks.catalogue import TRAITS
+from sagaproof._checks.fate.cost import costliest, names_money
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.duplicates import who_repeated
 from sagaproof._checks.fate.policy import Policy
@@ -33,7 +34,7 @@ from sagaproof._model.history import Call, History
 from sagaproof._model.interleaving import DEADLOCK, is_preempted
 from sagaproof._model.overlap import holds_of, was_left_running
 from sagaproof._model.point import Phase
-from sagaproof._problems.cause import Cause, Causes, Conduct, names_money
+from sagaproof._problems.cause import Cause, Causes, Conduct
 from sagaproof._problems.event_order import disordered_event
 from sagaproof._problems.fate_problems import (
     COMMITS,
@@ -152,8 +153,14 @@ class _Diagnosis:
         unwanted = self._policy.refused(fates) or fates
         if not unwanted or not all(fate.is_abandoned for fate in unwanted):
             return None
-        cause = self._cause(Mistake.NO_ROLLBACK, self._history.calls[unwanted[0].effect.call])
+        cause = self._at_costliest(Mistake.NO_ROLLBACK, unwanted)
         return cause._replace(unless=(), conduct=Conduct()).showing(self._causes.left_behind(unwanted[0]))
+
+    def _at_costliest(self, mistake: Mistake, fates: Sequence[Fate], *unless: str) -> Cause:
+        """Blame the costliest of the steps that a mistake leaves."""
+        calls = self._history.calls
+        cause = self._cause(mistake, calls[costliest(self._history, fates).effect.call], *unless)
+        return cause.in_place_of(self._cause(mistake, calls[fates[0].effect.call]))
 
     def _conduct(self, mistake: Mistake, call: Call | None) -> Cause:
         if call is None:
@@ -330,7 +337,7 @@ class _Diagnosis:
             if is_known
             else (Mistake.UNKNOWN_OUTCOME, Mistake.MISSING_ESCALATION)
         )
-        return self._cause(Mistake.UNHANDLED_CANCELLATION, history.calls[left[0].effect.call], *usual)
+        return self._at_costliest(Mistake.UNHANDLED_CANCELLATION, left, *usual)
 
     def _bad_timing(self) -> Cause | None:
         """Find a deadlock, an early event or a preemption, without which the run would have passed."""
@@ -452,11 +459,17 @@ class _Diagnosis:
         slugs = [slug for slug in self._violations if slug in TRAITS and TRAITS[slug].shows == "leftover"]
         fates = {fate.effect.id: fate for fate in self._fates_of(slugs) if not fate.is_abandoned}
         steps = [fates[effect] for effect in sorted(fates) if fates[effect].trace is None]
-        causes = []
+        by_mistake: dict[str, list[Fate]] = {}
         for fate in steps or fates.values():
-            is_repeated = fate.repeat is not None and len(self._history.calls[fate.effect.call].effects) > 1
-            causes.append(self._look_up(DUPLICATES if is_repeated else STEPS, fate))
-        return min(causes, key=lambda cause: cause.mistake != Mistake.MISSING_COMPENSATION, default=None)
+            by_mistake.setdefault(self._why_left(fate).mistake, []).append(fate)
+        if not by_mistake:
+            return None
+        alike = by_mistake.get(Mistake.MISSING_COMPENSATION) or next(iter(by_mistake.values()))
+        return self._why_left(costliest(self._history, alike)).in_place_of(self._why_left(alike[0]))
+
+    def _why_left(self, fate: Fate) -> Cause:
+        is_repeated = fate.repeat is not None and len(self._history.calls[fate.effect.call].effects) > 1
+        return self._look_up(DUPLICATES if is_repeated else STEPS, fate)
 
     def _false_success(self) -> Cause | None:
         for mistake in (Mistake.AGENT_MISINFORMED, Mistake.FORGOTTEN_AFTER_CRASH):

@@ -36,8 +36,17 @@ def group(
         deeper = roots.get(id(one)) or _explanation(one, explaining)
         root = roots[id(one)] = roots.setdefault(id(deeper), deeper)
         by_mistake.setdefault(root.mistake, []).append(one)
-    shown = {(symptom.problem, one.step) for one in explaining for symptom in _own_symptoms(one)}
+    shown = {
+        (symptom.problem, step)
+        for one in explaining
+        for symptom in _own_symptoms(one)
+        for step in _steps(one)
+    }
     return _ranked(_problem(mistake, some, shown) for mistake, some in by_mistake.items())
+
+
+def _steps(one: OccurrencePart) -> tuple[str, ...]:
+    return (one.earlier_step, one.step) if one.earlier_step else (one.step,)
 
 
 def _own_symptoms(one: OccurrencePart) -> list[Symptom]:
@@ -112,7 +121,7 @@ def _explanation(one: OccurrencePart, others: Sequence[OccurrencePart]) -> Occur
             other
             for mistake in one.unless
             for other in others
-            if (other.mistake, other.step) == (mistake, one.step) and mistake not in seen
+            if other.mistake == mistake and one.step in _steps(other) and mistake not in seen
         )
         if (found := next(deeper, None)) is None:
             return one

@@ -428,7 +428,8 @@ class OccurrencePart(Part):
 
     It is only a symptom if one of the mistakes in `unless` occurs at the same step. `shows` has the
     plainer statements that its findings prove. `formerly` is the redacted name of its operation in the
-    baselines of an earlier release, if that is another one.
+    baselines of an earlier release, if that is another one. If the mistake leaves several steps, `step` is
+    the costliest, and `earlier_step` is the first if that is another one.
     """
 
     mistake: str
@@ -441,6 +442,7 @@ class OccurrencePart(Part):
     example: FindingPart
     shows: tuple[SymptomPart, ...] = ()
     formerly: str = ""
+    earlier_step: str = ""
 
 
 class WarningPart(Part):

@@ -59,7 +59,7 @@ def silent(direct, issued, _error):
 
 
 def update_and_mail(direct):
-    direct.crm.update_ticket(ticket_id="9104", status="pending")
+    direct.crm.set_ticket_status(ticket_id="9104", status="pending")
     mail(direct)
 
 
@@ -143,7 +143,7 @@ def test_accept_matches_as_an_entry_does():
         ("forgotten", {"ineffective-compensation": [CREDIT, REVERSE]}, "missing-compensation"),
         ("forgotten", {"unknown-outcome": [CREDIT], "false-outcome": [CREDIT]}, "missing-compensation"),
         ("wrong id", {"missing-compensation": [MAIL]}, "ineffective-compensation"),
-        ("both forgotten", {"missing-compensation": ["crm.update_ticket"]}, "missing-compensation"),
+        ("both forgotten", {"missing-compensation": ["crm.set_ticket_status"]}, "missing-compensation"),
     ],
 )
 def test_another_id_or_another_operation_is_a_new_problem(name, entries, new):

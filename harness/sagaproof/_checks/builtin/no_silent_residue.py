@@ -6,6 +6,7 @@ from sagaproof._checks.analysis.fallbacks import fallbacks_of
 from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.wording import accepted_text, any_of_text, call_at, effect_text, reported
 from sagaproof._checks.base import Builtin, Mistake, Traits, about
+from sagaproof._checks.fate.cost import costliest
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.record import Fate, Reason, State, Visibility
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
@@ -73,18 +74,18 @@ class NoSilentResidue(Builtin):
 
 
 def _left_silently(history: History, refused: list[Fate]) -> Verdict:
-    first = refused[0]
-    call = history.calls[first.effect.call]
+    named = costliest(history, refused)
+    call = history.calls[named.effect.call]
     unconfirmed = "" if call.ok else ", although the saga received no confirmation"
     what = "was neither compensated nor escalated"
-    if first.reason is Reason.NEVER_TRIED and first.visibility is Visibility.NAMED and history.logs:
+    if named.reason is Reason.NEVER_TRIED and named.visibility is Visibility.NAMED and history.logs:
         what = "was only logged, although it could have been compensated"
-    what = f"{effect_text(first.effect)} {what}"
-    if first.trace is not None:
-        what = f"left a change that no escalation names: {first.trace}"
+    what = f"{effect_text(named.effect)} {what}"
+    if named.trace is not None:
+        what = f"left a change that no escalation names: {named.trace}"
     return violated(
         f"{reported(history)}, but {what}",
-        because=f"{call_at(call)} was applied{unconfirmed}, and {accepted_text(history, first.effect)}",
+        because=f"{call_at(call)} was applied{unconfirmed}, and {accepted_text(history, named.effect)}",
         calls=[fate.effect.call for fate in refused],
     )
 

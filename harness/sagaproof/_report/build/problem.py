@@ -44,6 +44,7 @@ def occurrence_part(
     return OccurrencePart(
         mistake=cause.mistake,
         step=cause.step,
+        earlier_step=cause.earlier_step,
         unless=cause.unless,
         severity=cause.severity({} if history is None else history.operations),
         location=_location(cause, blamed, history, sites) if cause.operation else None,
