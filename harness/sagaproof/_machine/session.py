@@ -277,9 +277,9 @@ class Session:
         """Return whether the report would file this example under another mistake at the same step."""
         accepts = self.trials.settings.accepts
         explaining = [cause for cause in self._by_cause if not accepts(cause)]
-        known = {(cause.mistake, step) for cause in explaining for step in cause.steps}
+        known = {(cause.mistake, step) for cause in explaining for step in (cause.first_step, cause.step)}
         return all(
-            any((deeper, cause.step) in known for deeper in cause.unless)
+            any((deeper, cause.first_step) in known for deeper in cause.unless)
             for cause in trial.causes
             if cause.mistake == kind.problem
         )

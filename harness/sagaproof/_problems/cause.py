@@ -137,9 +137,9 @@ class Cause(NamedTuple):
     earlier_step: str = ""
 
     @property
-    def steps(self) -> tuple[str, ...]:
-        """The steps at which its findings prove the mistake, in the order of their calls."""
-        return (self.earlier_step, self.step) if self.earlier_step else (self.step,)
+    def first_step(self) -> str:
+        """The first step at which the mistake shows. `unless` is about this one."""
+        return self.earlier_step or self.step
 
     @property
     def symptoms(self) -> tuple[Symptom, ...]:
@@ -153,7 +153,8 @@ class Cause(NamedTuple):
 
     def in_place_of(self, first: Cause) -> Cause:
         """Return this cause for a run that has the same mistake at an earlier and less costly step too."""
-        return self.showing(first)._replace(earlier_step="" if first.step == self.step else first.step)
+        earlier_step = "" if first.step == self.step else first.step
+        return self.showing(first)._replace(earlier_step=earlier_step, unless=first.unless)
 
     def severity(self, operations: Mapping[str, Operation]) -> Severity:
         """Return the severity, which is higher if the step moves money or is irreversible."""

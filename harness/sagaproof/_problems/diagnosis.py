@@ -159,8 +159,8 @@ class _Diagnosis:
     def _at_costliest(self, mistake: Mistake, fates: Sequence[Fate], *unless: str) -> Cause:
         """Blame the costliest of the steps that a mistake leaves."""
         calls = self._history.calls
-        cause = self._cause(mistake, calls[costliest(self._history, fates).effect.call], *unless)
-        return cause.in_place_of(self._cause(mistake, calls[fates[0].effect.call]))
+        cause = self._cause(mistake, calls[costliest(self._history, fates).effect.call])
+        return cause.in_place_of(self._cause(mistake, calls[fates[0].effect.call], *unless))
 
     def _conduct(self, mistake: Mistake, call: Call | None) -> Cause:
         if call is None:

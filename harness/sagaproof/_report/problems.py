@@ -36,17 +36,13 @@ def group(
         deeper = roots.get(id(one)) or _explanation(one, explaining)
         root = roots[id(one)] = roots.setdefault(id(deeper), deeper)
         by_mistake.setdefault(root.mistake, []).append(one)
-    shown = {
-        (symptom.problem, step)
-        for one in explaining
-        for symptom in _own_symptoms(one)
-        for step in _steps(one)
-    }
+    shown = {(symptom.problem, _first_step(one)) for one in explaining for symptom in _own_symptoms(one)}
+    shown |= {(one.mistake, one.step) for one in explaining}
     return _ranked(_problem(mistake, some, shown) for mistake, some in by_mistake.items())
 
 
-def _steps(one: OccurrencePart) -> tuple[str, ...]:
-    return (one.earlier_step, one.step) if one.earlier_step else (one.step,)
+def _first_step(one: OccurrencePart) -> str:
+    return one.earlier_step or one.step
 
 
 def _own_symptoms(one: OccurrencePart) -> list[Symptom]:
@@ -60,8 +56,8 @@ def _symptoms(one: OccurrencePart, problem: str, shown: Container[tuple[str, str
     That includes each mistake that would explain them, if another finding has `shown` it at the same step.
     """
     own = _own_symptoms(one)
-    operation = own[0].operation
-    explanations = [Symptom(mistake, operation) for mistake in one.unless if (mistake, one.step) in shown]
+    operation, step = own[0].operation, _first_step(one)
+    explanations = [Symptom(mistake, operation) for mistake in one.unless if (mistake, step) in shown]
     symptoms = [Symptom(problem, operation), *own, *explanations]
     if one.formerly:
         symptoms += [Symptom(same.problem, one.formerly) for same in symptoms if same.operation == operation]
@@ -117,11 +113,12 @@ def _explanation(one: OccurrencePart, others: Sequence[OccurrencePart]) -> Occur
     """Follow `unless` to the occurrence of which this one is only a symptom."""
     seen = {one.mistake}
     while True:
+        step = _first_step(one)
         deeper = (
             other
             for mistake in one.unless
             for other in others
-            if other.mistake == mistake and one.step in _steps(other) and mistake not in seen
+            if other.mistake == mistake and step in {_first_step(other), other.step} and mistake not in seen
         )
         if (found := next(deeper, None)) is None:
             return one

@@ -7,8 +7,11 @@ import pytest
 from tests.campaigns import attempt
 
 from sagaproof import explore
+from sagaproof._problems.identity import Accepted
 from sagaproof._report.baseline import Known, apply_baseline
 from sagaproof._report.build.scenario import build
+from sagaproof._report.problems import group, reason_to_accept
+from sagaproof._report.schema import FindingPart, OccurrencePart, SymptomPart
 from sagaproof._search.expected_findings import Outcome
 
 UPDATE, CREDIT, DRAFT = "crm.set_ticket_status", "billing.issue_credit", "mail.create_draft"
@@ -67,3 +70,25 @@ def test_the_baseline_of_a_release_that_named_the_first_step_still_applies():
     entries = {"missing-compensation": (UPDATE,), "unknown-outcome": (CREDIT,)}
     known = [Known("", "known", date.max, problem=id_, operations=at) for id_, at in entries.items()]
     assert (report.exit_code, apply_baseline(report, known, date.min).exit_code) == (1, 0)
+
+
+def occurrence(mistake, step, *unless, **more):
+    example = FindingPart.model_construct(check="no-silent-residue", plan="", script=mistake, origin=None)
+    return OccurrencePart.model_construct(
+        mistake=mistake, step=step, unless=unless, severity="high", findings=(), example=example, **more
+    )
+
+
+@pytest.mark.parametrize(("never_compensated", "count"), [(UPDATE, 1), (CREDIT, 2)])
+def test_only_a_mistake_at_the_first_step_explains_why_both_stay(never_compensated, count):
+    crash = occurrence("forgotten-after-crash", CREDIT, "missing-compensation", earlier_step=UPDATE)
+    assert len(group([crash, occurrence("missing-compensation", never_compensated)])) == count
+
+
+def test_what_the_first_step_shows_is_not_accepted_for_the_costliest():
+    shows = (SymptomPart(problem="missing-compensation", operation=UPDATE),)
+    abandoned = occurrence("no-rollback", "mail.send", earlier_step=UPDATE, shows=shows)
+    in_doubt = occurrence("unknown-outcome", "mail.send", "missing-compensation")
+    entries = [(Accepted("missing-compensation"), "known")]
+    reasons = {one.id: reason_to_accept(one, entries) for one in group([abandoned, in_doubt])}
+    assert reasons == {"no-rollback": "known", "unknown-outcome": None}
