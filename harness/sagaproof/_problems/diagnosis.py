@@ -459,13 +459,12 @@ class _Diagnosis:
         slugs = [slug for slug in self._violations if slug in TRAITS and TRAITS[slug].shows == "leftover"]
         fates = {fate.effect.id: fate for fate in self._fates_of(slugs) if not fate.is_abandoned}
         steps = [fates[effect] for effect in sorted(fates) if fates[effect].trace is None]
-        by_mistake: dict[str, list[Fate]] = {}
-        for fate in steps or fates.values():
-            by_mistake.setdefault(self._why_left(fate).mistake, []).append(fate)
-        if not by_mistake:
+        causes = {fate.effect.id: self._why_left(fate) for fate in steps or fates.values()}
+        if not causes:
             return None
-        alike = by_mistake.get(Mistake.MISSING_COMPENSATION) or next(iter(by_mistake.values()))
-        return self._why_left(costliest(self._history, alike)).in_place_of(self._why_left(alike[0]))
+        first = min(causes.values(), key=lambda cause: cause.mistake != Mistake.MISSING_COMPENSATION)
+        alike = [fates[effect] for effect, cause in causes.items() if cause.mistake == first.mistake]
+        return causes[costliest(self._history, alike).effect.id].in_place_of(first)
 
     def _why_left(self, fate: Fate) -> Cause:
         is_repeated = fate.repeat is not None and len(self._history.calls[fate.effect.call].effects) > 1
