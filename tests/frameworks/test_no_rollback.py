@@ -90,6 +90,16 @@ def test_all_tools_and_faults_show_one_problem(level):
     assert 'accept={"no-rollback": ' in text
 
 
+def test_it_is_critical_if_money_stays_after_another_step():
+    def set_status():
+        """Mark the ticket as pending."""
+        httpx.put("https://crm.test/tickets/9104/status", json={"status": "pending"}).raise_for_status()
+
+    problem = problems_of(report_of(set_status, credit))["no-rollback"]
+    operations = [location.operation for location in problem.locations]
+    assert (problem.severity, operations) == ("critical", ["billing.issue_credit", "crm.set_ticket_status"])
+
+
 def test_a_run_that_ends_at_the_limit_of_turns_has_the_same_problem():
     def entry(model):
         create_agent(model, [credit]).invoke({"messages": "go"}, {"recursion_limit": 3})

@@ -276,10 +276,9 @@ class Session:
     def _is_symptom(self, trial: ScriptRun, kind: Kind) -> bool:
         """Return whether the report would file this example under another mistake at the same step."""
         accepts = self.trials.settings.accepts
-        explaining = [cause for cause in self._by_cause if not accepts(cause)]
-        known = {(cause.mistake, step) for cause in explaining for step in (cause.first_step, cause.step)}
+        known = {(cause.mistake, cause.step) for cause in self._by_cause if not accepts(cause)}
         return all(
-            any((deeper, cause.first_step) in known for deeper in cause.unless)
+            any((deeper, cause.step) in known for deeper in cause.unless)
             for cause in trial.causes
             if cause.mistake == kind.problem
         )

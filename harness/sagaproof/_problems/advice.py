@@ -65,7 +65,8 @@ _GENERAL: Final[dict[str, str]] = {
         write.""",
     _M.UNHANDLED_CANCELLATION: """
         `except Exception` does not catch asyncio.CancelledError. Catch it too, run the compensations under
-        asyncio.shield and outside any deadline, and then re-raise it.""",
+        asyncio.shield and outside any deadline, and then re-raise it. If you are cancelled again meanwhile,
+        keep waiting until they have finished.""",
     _M.LATE_EFFECT: """
         A call that timed out can still arrive, so finding nothing to compensate does not settle it. If the
         step has an idempotency key, retry it with that key until you get a response. {report}""",

@@ -122,7 +122,8 @@ class Cause(NamedTuple):
         has_amount: Whether the request of the step has a sum of money, declared or not.
         known_severity: The severity, if a rule has seen more of the harm than the mistake says.
         shows: The plainer statements that the same findings prove. See `identity.py`.
-        earlier_step: The first step that the mistake leaves, if `step` is a later and costlier one.
+        costliest: The same mistake at a later step of the run, if that one does more harm. It decides the
+            title, the severity and the fix. Problems are grouped and accepted by the first step alone.
     """
 
     mistake: str
@@ -134,12 +135,7 @@ class Cause(NamedTuple):
     has_amount: bool = False
     known_severity: Severity | None = None
     shows: tuple[Symptom, ...] = ()
-    earlier_step: str = ""
-
-    @property
-    def first_step(self) -> str:
-        """The first step at which the mistake shows. `unless` is about this one."""
-        return self.earlier_step or self.step
+    costliest: Cause | None = None
 
     @property
     def symptoms(self) -> tuple[Symptom, ...]:
@@ -151,13 +147,14 @@ class Cause(NamedTuple):
         symptoms = dict.fromkeys(symptom for cause in (self, *plainer) for symptom in cause.symptoms)
         return self._replace(shows=tuple(symptoms)[1:])
 
-    def in_place_of(self, first: Cause) -> Cause:
-        """Return this cause for a run that has the same mistake at an earlier and less costly step too."""
-        earlier_step = "" if first.step == self.step else first.step
-        return self.showing(first)._replace(earlier_step=earlier_step, unless=first.unless)
+    def also_at(self, costliest: Cause) -> Cause:
+        """Return this cause with that of the costliest step that the mistake leaves, which may be its own."""
+        return self if costliest.step == self.step else self._replace(costliest=costliest)
 
     def severity(self, operations: Mapping[str, Operation]) -> Severity:
         """Return the severity, which is higher if the step moves money or is irreversible."""
+        if self.costliest is not None:
+            return self.costliest.severity(operations)
         step = operations.get(self.step)
         is_costly = step is not None and is_declared_costly(step)
         return self.known_severity or severity_of(self.mistake, is_costly=is_costly or self.has_amount)

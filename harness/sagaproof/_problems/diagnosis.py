@@ -153,14 +153,15 @@ class _Diagnosis:
         unwanted = self._policy.refused(fates) or fates
         if not unwanted or not all(fate.is_abandoned for fate in unwanted):
             return None
-        cause = self._at_costliest(Mistake.NO_ROLLBACK, unwanted)
-        return cause._replace(unless=(), conduct=Conduct()).showing(self._causes.left_behind(unwanted[0]))
+        first, worst = (
+            self._cause(Mistake.NO_ROLLBACK, call)._replace(unless=(), conduct=Conduct())
+            for call in self._first_and_costliest(unwanted)
+        )
+        return first.also_at(worst).showing(self._causes.left_behind(unwanted[0]))
 
-    def _at_costliest(self, mistake: Mistake, fates: Sequence[Fate], *unless: str) -> Cause:
-        """Blame the costliest of the steps that a mistake leaves."""
+    def _first_and_costliest(self, fates: Sequence[Fate]) -> tuple[Call, Call]:
         calls = self._history.calls
-        cause = self._cause(mistake, calls[costliest(self._history, fates).effect.call])
-        return cause.in_place_of(self._cause(mistake, calls[fates[0].effect.call], *unless))
+        return calls[fates[0].effect.call], calls[costliest(self._history, fates).effect.call]
 
     def _conduct(self, mistake: Mistake, call: Call | None) -> Cause:
         if call is None:
@@ -337,7 +338,9 @@ class _Diagnosis:
             if is_known
             else (Mistake.UNKNOWN_OUTCOME, Mistake.MISSING_ESCALATION)
         )
-        return self._at_costliest(Mistake.UNHANDLED_CANCELLATION, left, *usual)
+        first, worst = self._first_and_costliest(left)
+        cause = self._cause(Mistake.UNHANDLED_CANCELLATION, first, *usual)
+        return cause.also_at(self._cause(Mistake.UNHANDLED_CANCELLATION, worst))
 
     def _bad_timing(self) -> Cause | None:
         """Find a deadlock, an early event or a preemption, without which the run would have passed."""
@@ -464,7 +467,7 @@ class _Diagnosis:
             return None
         first = min(causes.values(), key=lambda cause: cause.mistake != Mistake.MISSING_COMPENSATION)
         alike = [fates[effect] for effect, cause in causes.items() if cause.mistake == first.mistake]
-        return causes[costliest(self._history, alike).effect.id].in_place_of(first)
+        return first.also_at(causes[costliest(self._history, alike).effect.id])
 
     def _why_left(self, fate: Fate) -> Cause:
         is_repeated = fate.repeat is not None and len(self._history.calls[fate.effect.call].effects) > 1

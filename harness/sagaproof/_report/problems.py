@@ -12,7 +12,14 @@ from sagaproof._problems.advice import OPERATIONS
 from sagaproof._problems.identity import Accepted, Symptom
 from sagaproof._report.check_docs import fix_of
 from sagaproof._report.findings import finding_key, is_new
-from sagaproof._report.schema import FindingPart, OccurrencePart, ProblemPart, ScenarioPart, SymptomPart
+from sagaproof._report.schema import (
+    FindingPart,
+    OccurrencePart,
+    PlacePart,
+    ProblemPart,
+    ScenarioPart,
+    SymptomPart,
+)
 from sagaproof._search.collector import example_order
 from sagaproof.errors import PlanError
 
@@ -36,13 +43,8 @@ def group(
         deeper = roots.get(id(one)) or _explanation(one, explaining)
         root = roots[id(one)] = roots.setdefault(id(deeper), deeper)
         by_mistake.setdefault(root.mistake, []).append(one)
-    shown = {(symptom.problem, _first_step(one)) for one in explaining for symptom in _own_symptoms(one)}
-    shown |= {(one.mistake, one.step) for one in explaining}
+    shown = {(symptom.problem, one.step) for one in explaining for symptom in _own_symptoms(one)}
     return _ranked(_problem(mistake, some, shown) for mistake, some in by_mistake.items())
-
-
-def _first_step(one: OccurrencePart) -> str:
-    return one.earlier_step or one.step
 
 
 def _own_symptoms(one: OccurrencePart) -> list[Symptom]:
@@ -56,8 +58,8 @@ def _symptoms(one: OccurrencePart, problem: str, shown: Container[tuple[str, str
     That includes each mistake that would explain them, if another finding has `shown` it at the same step.
     """
     own = _own_symptoms(one)
-    operation, step = own[0].operation, _first_step(one)
-    explanations = [Symptom(mistake, operation) for mistake in one.unless if (mistake, step) in shown]
+    operation = own[0].operation
+    explanations = [Symptom(mistake, operation) for mistake in one.unless if (mistake, one.step) in shown]
     symptoms = [Symptom(problem, operation), *own, *explanations]
     if one.formerly:
         symptoms += [Symptom(same.problem, one.formerly) for same in symptoms if same.operation == operation]
@@ -113,12 +115,11 @@ def _explanation(one: OccurrencePart, others: Sequence[OccurrencePart]) -> Occur
     """Follow `unless` to the occurrence of which this one is only a symptom."""
     seen = {one.mistake}
     while True:
-        step = _first_step(one)
         deeper = (
             other
             for mistake in one.unless
             for other in others
-            if other.mistake == mistake and step in {_first_step(other), other.step} and mistake not in seen
+            if (other.mistake, other.step) == (mistake, one.step) and mistake not in seen
         )
         if (found := next(deeper, None)) is None:
             return one
@@ -131,12 +132,12 @@ def _problem(
 ) -> ProblemPart:
     own = [one for one in occurrences if one.mistake == mistake]
     lead = own[0]
-    locations = (one.location for one in (*own, *occurrences) if one.location is not None)
+    locations = (at for one in (*own, *occurrences) for at in (_named(one).location, one.location))
     return ProblemPart(
         id=mistake,
         title=_title(lead),
         severity=min((one.severity for one in own), key=SEVERITIES.index),
-        locations=tuple(dict.fromkeys(locations)),
+        locations=tuple(dict.fromkeys(filter(None, locations))),
         plan=lead.example.plan,
         fix=_fix(own) or fix_of(mistake),
         findings=tuple(sorted({key for one in occurrences for key in one.findings})),
@@ -145,16 +146,23 @@ def _problem(
     )
 
 
+def _named(one: OccurrencePart) -> PlacePart:
+    """Return the place that the title and the fix are about."""
+    return one.costliest or PlacePart(step=one.step, location=one.location)
+
+
 def _title(lead: OccurrencePart) -> str:
     if lead.example.check in RULES:
         return RULES[lead.example.check].title.format(lead.step)
-    return title_of(lead.mistake, lead.step, lead.location.operation if lead.location else "")
+    named = _named(lead)
+    return title_of(lead.mistake, named.step, named.location.operation if named.location else "")
 
 
 def _fix(occurrences: Sequence[OccurrencePart]) -> str:
     """Return the advice for the example, and name each operation that needs just the same."""
     advice = occurrences[0].advice
-    names = [one.location.operation for one in occurrences if one.advice == advice and one.location]
+    locations = (_named(one).location for one in occurrences if one.advice == advice)
+    names = [location.operation for location in locations if location is not None]
     quoted = ", ".join(f'"{name}"' for name in dict.fromkeys(names))
     text = " ".join(advice).replace(f'"{OPERATIONS}"', quoted or "...")
     return text.replace(OPERATIONS, _listed(names) or "the call")

@@ -423,13 +423,20 @@ class ProblemPart(Part):
     shows: tuple[tuple[SymptomPart, ...], ...] = ()
 
 
+class PlacePart(Part):
+    """A forward operation that a mistake concerns, and the call that is to blame."""
+
+    step: str
+    location: LocationPart | None = None
+
+
 class OccurrencePart(Part):
     """A mistake at one call, before it is grouped into a problem. `step` is the forward operation concerned.
 
     It is only a symptom if one of the mistakes in `unless` occurs at the same step. `shows` has the
     plainer statements that its findings prove. `formerly` is the redacted name of its operation in the
-    baselines of an earlier release, if that is another one. If the mistake leaves several steps, `step` is
-    the costliest, and `earlier_step` is the first if that is another one.
+    baselines of an earlier release, if that is another one. If the mistake also leaves a later step that
+    does more harm, that is `costliest`, and `severity` and `advice` are about it.
     """
 
     mistake: str
@@ -442,7 +449,7 @@ class OccurrencePart(Part):
     example: FindingPart
     shows: tuple[SymptomPart, ...] = ()
     formerly: str = ""
-    earlier_step: str = ""
+    costliest: PlacePart | None = None
 
 
 class WarningPart(Part):

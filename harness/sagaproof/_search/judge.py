@@ -126,7 +126,7 @@ class Judge:
                 continue  # the rules know only the requests
             if traits is None or (traits.shows != "leftover" and traits.mistake != cause.mistake):
                 continue
-            if (cause.mistake, cause.first_step) in self._ruled.judged and cause.conduct.haste is None:
+            if (cause.mistake, cause.step) in self._ruled.judged and cause.conduct.haste is None:
                 del own[slug]
             elif cause.mistake == Mistake.DUPLICATE_WRITE and cause.step in self._ruled.repeatable:
                 del own[slug]

@@ -5,13 +5,11 @@ from itertools import permutations
 
 import pytest
 from tests.campaigns import attempt
+from tests.rest.support import URL, document, returning, send, with_fields
 
-from sagaproof import explore
-from sagaproof._problems.identity import Accepted
+from sagaproof import explore, observed, rest, write
 from sagaproof._report.baseline import Known, apply_baseline
 from sagaproof._report.build.scenario import build
-from sagaproof._report.problems import group, reason_to_accept
-from sagaproof._report.schema import FindingPart, OccurrencePart, SymptomPart
 from sagaproof._search.expected_findings import Outcome
 
 UPDATE, CREDIT, DRAFT = "crm.set_ticket_status", "billing.issue_credit", "mail.create_draft"
@@ -55,40 +53,98 @@ def test_a_saga_without_a_rollback_is_critical_if_it_leaves_money(order):
     assert step in problem.example.says
 
 
-def test_the_baseline_of_a_release_that_named_the_first_step_still_applies():
-    def saga(direct):
+def undoing_both_only_before_the_read(direct):
+    """Whenever the credit stays, the status that was set before it stays too."""
+    try:
         STEPS[UPDATE](direct)
-        try:
-            STEPS[CREDIT](direct)
-        except Exception:
-            direct.crm.set_ticket_status(ticket_id="9104", status="open")
-            raise
-        read_ticket(direct)
-
-    report = report_of(saga)
-    assert missing_compensation(report).severity == "critical"
-    entries = {"missing-compensation": (UPDATE,), "unknown-outcome": (CREDIT,)}
-    known = [Known("", "known", date.max, problem=id_, operations=at) for id_, at in entries.items()]
-    assert (report.exit_code, apply_baseline(report, known, date.min).exit_code) == (1, 0)
+        STEPS[CREDIT](direct)
+    except Exception:
+        direct.crm.set_ticket_status(ticket_id="9104", status="open")
+        raise
+    read_ticket(direct)
 
 
-def occurrence(mistake, step, *unless, **more):
-    example = FindingPart.model_construct(check="no-silent-residue", plan="", script=mistake, origin=None)
-    return OccurrencePart.model_construct(
-        mistake=mistake, step=step, unless=unless, severity="high", findings=(), example=example, **more
-    )
+def operations_of(problem):
+    return [location.operation for location in problem.locations]
 
 
-@pytest.mark.parametrize(("never_compensated", "count"), [(UPDATE, 1), (CREDIT, 2)])
-def test_only_a_mistake_at_the_first_step_explains_why_both_stay(never_compensated, count):
-    crash = occurrence("forgotten-after-crash", CREDIT, "missing-compensation", earlier_step=UPDATE)
-    assert len(group([crash, occurrence("missing-compensation", never_compensated)])) == count
+def is_known(report, problem, *operations):
+    entry = Known("", "known", date.max, problem=problem, operations=operations)
+    marked = apply_baseline(report, [entry], date.min).scenarios[0]
+    return any(one.id == problem and one.known for one in marked.problems)
 
 
-def test_what_the_first_step_shows_is_not_accepted_for_the_costliest():
-    shows = (SymptomPart(problem="missing-compensation", operation=UPDATE),)
-    abandoned = occurrence("no-rollback", "mail.send", earlier_step=UPDATE, shows=shows)
-    in_doubt = occurrence("unknown-outcome", "mail.send", "missing-compensation")
-    entries = [(Accepted("missing-compensation"), "known")]
-    reasons = {one.id: reason_to_accept(one, entries) for one in group([abandoned, in_doubt])}
-    assert reasons == {"no-rollback": "known", "unknown-outcome": None}
+def test_the_problem_has_both_places_and_the_fix_of_the_costliest():
+    problem = missing_compensation(report_of(undoing_both_only_before_the_read))
+    assert (problem.severity, operations_of(problem)) == ("critical", [CREDIT, UPDATE])
+    assert f"compensate {CREDIT}" in problem.fix
+
+
+@pytest.mark.parametrize(
+    ("operations", "expected"), [([UPDATE], True), ([CREDIT, UPDATE], True), ([CREDIT], False)]
+)
+def test_a_baseline_accepts_the_steps_by_the_first(operations, expected):
+    report = report_of(undoing_both_only_before_the_read)
+    assert is_known(report, "missing-compensation", *operations) == expected
+
+
+def test_a_baseline_may_have_the_former_name_of_the_first_step(tmp_path):
+    """Release 0.3.0 went by the method, and called the first request `update_note`."""
+    created = returning(with_fields("id"), "201")
+    paths = {
+        "/notes": {"put": created | {"operationId": "createNotes"}, "get": returning(with_fields("id"))},
+        "/notes/{id}": {"delete": created},
+        "/charges": {"post": created},
+        "/charges/{id}": {"delete": created},
+    }
+
+    @explore(systems=[rest(URL, openapi=document(tmp_path, paths))], level="basic")
+    def test():
+        send("PUT", "/notes", text="paid")
+        send("POST", "/charges", amount=500)
+        send("GET", "/notes")
+
+    report = build([Outcome(attempt(test))])
+    assert operations_of(missing_compensation(report)) == ["shop.create_charge", "shop.create_note"]
+    assert is_known(report, "missing-compensation", "shop.update_note")
+
+
+class Shop:
+    async def reserve(self, item):
+        return f"reservation-{item}"
+
+    async def charge(self, amount):
+        return f"charge-{amount}"
+
+    async def pack(self, item):
+        return f"parcel-{item}"
+
+    async def cancel(self, id_):
+        pass
+
+
+async def order():
+    """Roll back after any error but a cancellation."""
+    shop, done = Shop(), []
+    try:
+        done.append(await shop.reserve("lamp"))
+        done.append(await shop.charge(500))
+        done.append(await shop.pack("lamp"))
+    except Exception:
+        for id_ in reversed(done):
+            await shop.cancel(id_)
+        raise
+
+
+def test_an_unhandled_cancellation_is_critical_if_it_leaves_money():
+    shop = observed(Shop, writes=[write(name, undo="cancel") for name in ("reserve", "charge", "pack")])
+
+    @explore(saga=order, systems=[shop], level="basic", families=["cancel"])
+    async def test():
+        await order()
+
+    report = build([Outcome(attempt(test))])
+    (problem,) = report.scenarios[0].problems
+    assert (problem.id, problem.severity) == ("unhandled-cancellation", "critical")
+    assert operations_of(problem) == ["shop.charge", "shop.reserve"]
+    assert not is_known(report, problem.id, "shop.charge")

@@ -7,6 +7,7 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from sagaproof._checks.rules.catalogue import RULES
+from sagaproof._model.finding import Finding
 from sagaproof._model.history import Call, History
 from sagaproof._model.redacted_names import redacted_name
 from sagaproof._problems.advice import advice_for
@@ -14,7 +15,7 @@ from sagaproof._problems.cause import Cause
 from sagaproof._report.build.finding import finding_part
 from sagaproof._report.build.step_lines import place_of_step, places_of
 from sagaproof._report.formatting import PathShortener, one_line
-from sagaproof._report.schema import LocationPart, OccurrencePart, SymptomPart
+from sagaproof._report.schema import LocationPart, OccurrencePart, PlacePart, SymptomPart
 from sagaproof._search.campaign import Campaign, Occurrence
 from sagaproof._search.judge import policy_of
 
@@ -30,24 +31,27 @@ def occurrence_part(
     # The example is one run. Its count and its nearest passing run would differ between shards.
     example = replace(occurrence.example, plans=1)
     example.twin = example.twin if example.over_runs else None
-    blamed = None if history is None else _blamed_call(cause, history, example.calls)
-    if blamed is not None:
-        example.calls = (*example.calls, blamed.index)
+    blamed, location = _blame(cause, example, sites)
+    costliest = None
+    if cause.costliest is not None:
+        _, costliest_location = _blame(cause.costliest, example, sites)
+        costliest = PlacePart(step=cause.costliest.step, location=costliest_location)
     advice = ""
     if example.check in RULES:
         advice = RULES[example.check].fix
     elif history is not None:
         is_machine = campaign.sample is not None
+        named = cause.costliest or cause
         advice = advice_for(
-            cause, history.operations, campaign.settings.level, is_machine=is_machine, engine=campaign.engine
+            named, history.operations, campaign.settings.level, is_machine=is_machine, engine=campaign.engine
         )
     return OccurrencePart(
         mistake=cause.mistake,
         step=cause.step,
-        earlier_step=cause.earlier_step,
         unless=cause.unless,
         severity=cause.severity({} if history is None else history.operations),
-        location=_location(cause, blamed, history, sites) if cause.operation else None,
+        location=location,
+        costliest=costliest,
         advice=(advice,) if advice else (),
         shows=tuple(SymptomPart(**symptom._asdict()) for symptom in cause.shows),
         formerly="" if blamed is None else _former_name(blamed),
@@ -56,6 +60,15 @@ def occurrence_part(
             example, campaign.name, sites, level, campaign.sample, policy=policy_of(campaign.settings)
         ),
     )
+
+
+def _blame(cause: Cause, example: Finding, sites: PathShortener) -> tuple[Call | None, LocationPart | None]:
+    """Return the call of a cause and its location, and add it to the calls that the example marks."""
+    history = example.history
+    call = None if history is None else _blamed_call(cause, history, example.calls)
+    if call is not None:
+        example.calls = (*example.calls, call.index)
+    return call, _location(cause, call, history, sites) if cause.operation else None
 
 
 def _former_name(call: Call) -> str:
