@@ -71,6 +71,9 @@ class _Transport(asyncio.Transport):
             self._is_closed = True
             self.protocol.connection_lost(None)
 
+    def abort(self) -> None:
+        self.close()  # nothing is buffered
+
     def get_extra_info(self, name: str, default: Any = None) -> Any:
         return self if name == "sslcontext" and self.session.is_encrypted else default
 

@@ -26,7 +26,7 @@ from sagaproof.saga._tools.client_errors import (
 NEWEST: Final = {
     "aiohttp": ("aiohttp", 3),
     "aiohttp_retry": ("aiohttp-retry", 2),
-    "aiosmtplib": ("aiosmtplib", 5),
+    "aiosmtplib": ("aiosmtplib", 6),
     "botocore": ("botocore", 1),
     "formance_sdk_python": ("formance-sdk-python", 9),
     "httpx": ("httpx", 0),
