@@ -228,6 +228,8 @@ def test_the_database_replays_a_problem_first_and_forgets_a_fixed_one():
     class Lossy(Shop):
         # Examples are saved by level, so this is the level of the fixed machine too.
         options = {"level": "basic", "families": ["lost answer"], "faults": 1}
+        # Hypothesis also saves the other problems that it meets while shrinking, and may replay those first.
+        accept = dict.fromkeys(["repeated-tool-call", "rollback-stops"], "not what this test is about")
 
     def problems(*phases):
         how = settings(usual, phases=phases)
@@ -240,11 +242,12 @@ def test_the_database_replays_a_problem_first_and_forgets_a_fixed_one():
     # Hypothesis saves the problems of its own examples. The grid finds its own every time.
     with patch.object(runner._Search, "_call_each_tool"), patch.object(runner._Search, "_fill"):
         found = problems(Phase.generate, Phase.shrink)
-    assert problems(Phase.reuse) <= found
-    assert problems(Phase.reuse) == problems(Phase.reuse)
+        assert [problems(Phase.reuse), problems(Phase.reuse)] == [found, found]
+    key = min(database.data, key=len)  # the others have a suffix, such as ".secondary"
+    assert list(database.fetch(key))
     Lossy.options = Shop.options
     Lossy.run(usual)
-    assert not any(values for key, values in database.data.items() if b"." not in key[-10:])
+    assert not list(database.fetch(key))
 
 
 def test_a_tool_that_never_succeeds_and_an_unknown_setting_are_gaps():
