@@ -53,6 +53,23 @@ def test_a_saga_without_a_rollback_is_critical_if_it_leaves_money(order):
     assert step in problem.example.says
 
 
+def test_the_baseline_of_a_release_that_named_the_first_step_still_applies():
+    def saga(direct):
+        STEPS[UPDATE](direct)
+        try:
+            STEPS[CREDIT](direct)
+        except Exception:
+            direct.crm.set_ticket_status(ticket_id="9104", status="open")
+            raise
+        read_ticket(direct)
+
+    report = report_of(saga)
+    assert missing_compensation(report).severity == "critical"
+    entries = {"missing-compensation": (UPDATE,), "unknown-outcome": (CREDIT,)}
+    known = [Known("", "known", date.max, problem=id_, operations=at) for id_, at in entries.items()]
+    assert (report.exit_code, apply_baseline(report, known, date.min).exit_code) == (1, 0)
+
+
 def undoing_both_only_before_the_read(direct):
     """Whenever the credit stays, the status that was set before it stays too."""
     try:
