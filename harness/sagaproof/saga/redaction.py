@@ -171,10 +171,7 @@ def _value_span(text: str, field: re.Match[str], *, in_query: bool) -> tuple[int
     """Find the value that follows a field name; the span is empty if what follows is prose."""
     start = field.end()
     if not in_query and (opening := _QUOTE.match(text, start)):
-        mark = re.escape(opening[1])
-        inside = re.compile(rf"(?:(?!{mark})(?:\\.|.))*+", re.DOTALL).match(text, opening.end())
-        assert inside is not None
-        return inside.span()
+        return opening.end(), _closing_quote(text, opening.end(), opening[1])
     if not in_query and _BRACKET.match(text, start):
         return start, _closing_bracket(text, start)
     if field["colon"] and field["name"].lower() in {"cookie", "set-cookie"}:
@@ -188,6 +185,15 @@ def _value_span(text: str, field: re.Match[str], *, in_query: bool) -> tuple[int
     ):
         return start, start
     return found.span()
+
+
+def _closing_quote(text: str, start: int, mark: str) -> int:
+    # A single pattern would need a lookahead inside `*+`, which Python 3.11.2 matches past the quote.
+    closing_or_escape = re.compile(rf"(?P<closing>{re.escape(mark)})|\\.", re.DOTALL)
+    for found in closing_or_escape.finditer(text, start):
+        if found["closing"]:
+            return found.start()
+    return len(text)
 
 
 def _closing_bracket(text: str, start: int) -> int:
