@@ -16,7 +16,7 @@ from tests.postgres import Missing, kept, sweep
 pytestmark = pytest.mark.integration
 
 STARTS_ONE = """
-import signal, sys
+import select, signal, sys
 signal.signal(signal.SIGINT, signal.default_int_handler)  # a job in the background ignores it
 sys.path.insert(0, sys.argv[1])
 from pathlib import Path
@@ -24,7 +24,9 @@ from postgres import kept
 
 with kept(Path(sys.argv[2])) as url:
     print("up", flush=True)
-    sys.stdin.read()
+    # Python does not act on a signal that arrives just before a call blocks, so wait in short steps.
+    while not select.select([sys.stdin], [], [], 0.1)[0]:
+        pass
 """
 
 

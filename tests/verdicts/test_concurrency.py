@@ -256,10 +256,12 @@ def test_a_pause_of_the_interpreter_does_not_cost_a_job_its_turn():
             pool.submit(work)
             pool.submit(finished.append, "second")
             mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # they end a sleep
-            for _ in range(3):
-                ctypes.CDLL(None).usleep(10_000)
-                ctypes.PyDLL(None).usleep(200_000)  # keeps the interpreter lock, as a garbage collection does
-            signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+            try:
+                for _ in range(3):
+                    ctypes.CDLL(None).usleep(10_000)
+                    ctypes.PyDLL(None).usleep(200_000)  # keeps the interpreter lock, like a collection
+            finally:
+                signal.pthread_sigmask(signal.SIG_SETMASK, mask)
             is_over.set()
 
     explored(saga, "")
