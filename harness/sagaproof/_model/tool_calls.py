@@ -15,7 +15,7 @@ from sagaproof._model.event import (
     ToolRequested,
     ToolReturned,
 )
-from sagaproof._model.history_index import Call
+from sagaproof._model.history_index import Arrival, Call
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._words import is_key_name
 
@@ -49,9 +49,36 @@ def possible_makers(pending: Sequence[R], key: str | None, tool: str) -> Sequenc
     return by_key or by_function or pending
 
 
+def closest_in_arguments(requests: Sequence[ToolRequested], attempt: Called) -> Sequence[ToolRequested]:
+    """Of several calls of one tool, keep those with the most arguments that an attempt passes on.
+
+    For example, a request with `status="solved"` was made by `set_status("solved")`, and not by
+    `set_status("pending")` in the same turn.
+    """
+    if len(requests) < 2:
+        return requests
+    sent = list(attempt.args.values())
+    shared = [sum(value in sent for value in request.args.values()) for request in requests]
+    most: dict[str, int] = {}
+    for request, count in zip(requests, shared, strict=True):
+        most[request.tool] = max(count, most.get(request.tool, 0))
+    return [request for request, count in zip(requests, shared, strict=True) if count == most[request.tool]]
+
+
 def requests_behind(events: Sequence[Event], call: Call) -> dict[int, ToolRequested]:
     """Return the tool calls that may have made a call, by position."""
     return _requests_at(events, call.started, call.first)
+
+
+def may_be_of_two_requests(events: Sequence[Event], before: Arrival, after: Arrival) -> bool:
+    """Return whether two attempts may have been made by different tool calls.
+
+    Through a model's API, only the start and the end of a turn are seen. So in a turn with `credit` and
+    `reply`, no event lies between the last attempt of the one and the first attempt of the other.
+    """
+    earlier = _requests_at(events, before.position, before.called)
+    later = _requests_at(events, after.position, after.called)
+    return len(earlier | later) > 1
 
 
 def _requests_at(events: Sequence[Event], position: int, attempt: Called) -> dict[int, ToolRequested]:

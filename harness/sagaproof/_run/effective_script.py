@@ -32,7 +32,7 @@ from sagaproof._model.script import (
     Wait,
     calls_of,
 )
-from sagaproof._model.tool_calls import possible_makers
+from sagaproof._model.tool_calls import closest_in_arguments, possible_makers
 from sagaproof._run.agent import MissingField
 
 _KINDS: Final = frozenset({ToolRequested, ToolReturned, Called, Applied, Responded})
@@ -69,7 +69,7 @@ class _Outcomes:
         self._undoes: dict[int, int] = {}
         """The call that each compensation is for."""
         self._confirmed: set[int] = set()
-        self._tools: dict[int, str] = {}
+        self._attempts: dict[int, Called] = {}
         self._next = 1
         self.unconfirmed: list[_Kept] = []
         """The calls that had an effect, although their outcome was reported to the agent as unknown."""
@@ -102,7 +102,7 @@ class _Outcomes:
         elif isinstance(event, ToolReturned):
             self._outcomes[event.step] = event.outcome
         elif isinstance(event, Called):
-            self._tools[event.call] = event.tool
+            self._attempts[event.call] = event
             if event.undoes is not None and event.undoes.call is not None:
                 self._undoes[event.call] = event.undoes.call
             has_rollback = any(request.can_roll_back for request in self._requests.values())
@@ -132,7 +132,10 @@ class _Outcomes:
     def _at_work(self, call: int, key: str | None) -> list[int]:
         """Return the pending steps that may have made a call."""
         waiting = [request for step, request in self._requests.items() if step not in self._outcomes]
-        makers = possible_makers(waiting, key, self._tools.get(call, ""))
+        attempt = self._attempts.get(call)
+        makers = possible_makers(waiting, key, "" if attempt is None else attempt.tool)
+        if attempt is not None:
+            makers = closest_in_arguments(makers, attempt)
         return [request.step for request in makers]
 
     def _maker(self, call: int, steps: list[int]) -> int:

@@ -17,6 +17,7 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.plan import ALL, Injection
+from sagaproof._model.tool_calls import may_be_of_two_requests
 
 _DATE_S: Final = 2.0
 """How far ahead the fault `429-date` says."""
@@ -39,6 +40,8 @@ def too_soon(history: History, call: Call) -> Verdict | None:
             for event in history.events[before.told_position : after.position]
         ):
             continue  # the agent repeats a request that failed
+        if may_be_of_two_requests(history.events, before, after):
+            continue
         wait = after.called.at - before.told.at
         return violated(
             f"{call_text(call)} was retried after {wait:.4g} s, "

@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from sagaproof._checks.analysis.agent_steps import steps_without_result
+from sagaproof._checks.analysis.agent_steps import ToolStep, step_of, steps_without_result
 from sagaproof._checks.analysis.crash import deaths, last_note
 from sagaproof._checks.analysis.responses import is_nothing_to_undo, response_text
 from sagaproof._checks.analysis.uncertainty import pivot_effects
@@ -127,12 +127,15 @@ def _troubles(history: History, empty_undos: list[_EmptyUndo]) -> Verdict | None
         or (fault_free is not history and fault_free.cases)
     ):
         return None
-    if any(step.is_named_in(history.told_words) for step in steps_without_result(history)):
+    without_result = steps_without_result(history)
+    if any(step.is_named_in(history.told_words) for step in without_result):
         return None
     opened = history.applied_at[history.cases[-1].id]
     empty_undos = [empty_undo for empty_undo in empty_undos if _was_known(history, empty_undo, opened)]
     named = next((a for a in empty_undos if _is_named(history, a.call)), None)
-    if named is None or _has_another_reason(history, {empty_undo.call.index for empty_undo in empty_undos}):
+    if named is None or _is_for_one_of(history, named.call, without_result):
+        return None
+    if _has_another_reason(history, {empty_undo.call.index for empty_undo in empty_undos}):
         return None
     case = history.cases[0]
     return violated(
@@ -156,6 +159,13 @@ def _is_named(history: History, undo: Call) -> bool:
     args, operation = undo.first.args, undo.operation
     names = [args.get("by_key"), args.get(operation.ref or ""), operation.name, *operation.undoes]
     return any(mentions(history.told_words, str(name)) for name in names if name)
+
+
+def _is_for_one_of(history: History, undo: Call, steps: list[ToolStep]) -> bool:
+    """Whether one of these steps made the call to undo. An agent need not know the model's id for it."""
+    if undo.undoes is None or undo.undoes.call is None:
+        return False
+    return step_of(steps, history.calls[undo.undoes.call]) is not None
 
 
 def _has_another_reason(history: History, empty: set[int]) -> bool:

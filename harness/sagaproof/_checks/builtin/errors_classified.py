@@ -23,6 +23,7 @@ from sagaproof._model.fault import Observed
 from sagaproof._model.history import Arrival, Call, History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.point import Phase
+from sagaproof._model.tool_calls import may_be_of_two_requests
 
 _MAY_PASS: Final = frozenset({412, 421, 423, 425, 428, 429, 477})
 """Definite 4xx after which the same request may succeed: a precondition, a lock, too early, too often."""
@@ -130,6 +131,8 @@ def _is_new_intent(history: History, before: Arrival, after: Arrival) -> bool:
     between = history.events[before.told_position : after.position]
     causes = ToolRequested | ToolReturned | StoreWrite | Notified | HandlerReturned
     if any(isinstance(event, causes) for event in between):
+        return True
+    if may_be_of_two_requests(history.events, before, after):
         return True
     if any(before.told_position < at < after.position for at in history.applied_at):
         return True
