@@ -56,8 +56,13 @@ def retries_at_once(stack):
 
 
 @pytest.mark.parametrize("fault", ["422", "429"])
-def test_a_tool_that_asks_again_by_itself_is_found_in_a_turn_with_another(fault):
-    trial = trial_of(retries_at_once, ((CALLS[0], REPLIES[0]),), f"billing.issue_credit.1={fault}")
+@pytest.mark.parametrize(
+    "other",
+    [REPLIES[0], ToolCall("issue_credit", CREDIT | {"amount": 200}, "c2")],
+    ids=["another tool", "other arguments"],
+)
+def test_a_tool_that_asks_again_by_itself_is_found_in_a_turn_with_another(other, fault):
+    trial = trial_of(retries_at_once, ((CALLS[0], other),), f"billing.issue_credit.1={fault}")
     assert "errors-classified" in trial.violated
 
 

@@ -76,9 +76,12 @@ def may_be_of_two_requests(events: Sequence[Event], before: Arrival, after: Arri
     Through a model's API, only the start and the end of a turn are seen. So in a turn with `credit` and
     `reply`, no event lies between the last attempt of the one and the first attempt of the other.
     """
-    earlier = _requests_at(events, before.position, before.called)
-    later = _requests_at(events, after.position, after.called)
-    return len(earlier | later) > 1
+    makers: set[int] = set()
+    for arrival in (before, after):
+        pending = _requests_at(events, arrival.position, arrival.called)
+        closest = closest_in_arguments(list(pending.values()), arrival.called)
+        makers.update(at for at, request in pending.items() if request in closest)
+    return len(makers) > 1
 
 
 def _requests_at(events: Sequence[Event], position: int, attempt: Called) -> dict[int, ToolRequested]:
