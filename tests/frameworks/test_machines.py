@@ -145,6 +145,14 @@ def test_no_check_is_violated_behind_the_adapter_if(framework, name):
         assert trials.of(script, Plan.parse(plan)).violated == {}
 
 
+def test_a_server_that_resumes_its_saga_for_the_pivot_does_not_repeat_a_rejected_lookup():
+    agent = behind_adapter("mcp")
+    script = Script("s", (CREDIT._replace(if_failed=IfFailed.GO_ON), REPLY))
+    plan = Plan.parse("journal.append.3=write-fails,billing.lookup.1=422")
+    with machine_of(agent, recover=agent)._trials() as trials:
+        assert trials.of(script, plan).violated == {}
+
+
 @pytest.mark.parametrize("call_id", [PENDING.call_id, "new"])
 @pytest.mark.parametrize("between", [CREDIT, REOPEN], ids=["another service", "the same field"])
 def test_a_step_that_is_resumed_after_another_is_undone_first(between, call_id):

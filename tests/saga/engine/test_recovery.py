@@ -201,6 +201,42 @@ def test_a_case_quotes_both_the_error_of_a_call_and_that_of_its_lookup(world):
     assert step.error.count("HTTP 400") == 1
 
 
+def resumed_with_a_rejected_lookup(world):
+    tools = [world.tool("a", 4, undo=world.undo_by_ref, lookup=world.look_up), world.tool("mail", 5)]
+    world.lasting = {"a": "die-after/all"}
+    with pytest.raises(Crash):
+        Runtime(tools, journal=world, desk=world).start("order").call("a", {"what": "a"})
+    world.lasting = {"look-up a": "refuse/all"}
+    saga = Runtime(tools, journal=world, desk=world).resume("order")
+    world.lasting = {}
+    return saga
+
+
+def test_finish_does_not_repeat_a_lookup_that_was_just_rejected(world):
+    ending = resumed_with_a_rejected_lookup(world).finish()
+    assert (ending.status, world.points.count("look-up a")) == ("escalated", 1)
+
+
+def test_an_irreversible_call_repeats_a_rejected_lookup_only_when_it_is_requested_again(world):
+    saga = resumed_with_a_rejected_lookup(world)
+
+    assert not saga.call("mail", {"what": "mail"}, "mail").ok
+    assert world.points.count("look-up a") == 1
+
+    assert saga.call("mail", {"what": "mail"}, "mail").ok
+    assert world.points.count("look-up a") == 2
+
+
+def test_a_rejected_lookup_never_blocks_an_irreversible_call_for_good(world):
+    saga = resumed_with_a_rejected_lookup(world)
+    world.lasting = {"look-up a": "refuse/all"}
+    for _ in range(2):  # the second refusal is not journalled
+        saga.call("mail", {"what": "mail"}, "mail")
+    world.lasting = {}
+
+    assert [saga.call("mail", {"what": "mail"}, "mail").ok for _ in range(2)] == [False, True]
+
+
 def test_recovery_sends_pending_cases(world: World) -> None:
     saga = runtime(world, undo=_refuse).start("order")
     saga.call("a", {"what": "a"})

@@ -11,6 +11,7 @@ from tests.saga.temporal.workflows import (
     Bulk,
     Cart,
     Impatient,
+    Insistent,
     Order,
     Parent,
     Redelivered,
@@ -23,7 +24,7 @@ from sagaproof.saga.temporal import decide
 # By default a timer takes at least a second.
 FAST_TIMERS = ("--dynamic-config-value", 'history.timerProcessorMaxTimeShift="1ms"')
 
-WORKFLOWS = [Order, Subscription, Cart, Parent, Bulk, Impatient, Repeating, Redelivered]
+WORKFLOWS = [Order, Subscription, Cart, Parent, Bulk, Impatient, Repeating, Redelivered, Insistent]
 
 _NUMBERS = itertools.count(1)
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from tests.saga.temporal.driver import FAST_TIMERS, driving, until_waiting
 from tests.saga.temporal.shop import Http
-from tests.saga.temporal.workflows import Bulk, Cart, Impatient, Redelivered, Repeating
+from tests.saga.temporal.workflows import Bulk, Cart, Impatient, Insistent, Redelivered, Repeating
 from tests.temporal_server import development_server
 
 from sagaproof.saga import Decision, Found, NothingToUndo, PartialEffect
@@ -122,7 +122,15 @@ async def unsent(order):
     assert order.service.names == "label mail"
 
 
-REPEATS = (deadline, abandoned, sent_anew, overtaken, overtaken_and_undone, unsent)
+async def rejected_lookup(order):
+    """The saga finishes just after a lookup was rejected. The charge and each mail ask once."""
+    order.service.script = {"charge": [DOWN, DOWN], "lookup": [NO] * 4}
+    await order.start_workflow(Insistent)
+    assert await order.handle.result() == "escalated"
+    assert len(order.service.received("lookup")) == 3
+
+
+REPEATS = (deadline, abandoned, sent_anew, overtaken, overtaken_and_undone, unsent, rejected_lookup)
 STORIES = (completed, compensated, waiting, cancelled, closed_early, never_finished, wide, *REPEATS)
 
 

@@ -181,6 +181,19 @@ class Redelivered:
 
 
 @workflow.defn
+class Insistent:
+    """Requests one mail twice after a charge, whatever the results."""
+
+    @workflow.run
+    async def run(self) -> str:
+        async with RUNTIMES["impatient"].start() as saga:
+            await saga.call("charge")
+            for _ in range(2):
+                await saga.call("mail", {}, "mail")
+        return saga.ending.status.value
+
+
+@workflow.defn
 class Bulk:
     """Makes turns of `[tool, calls, bytes of each argument]` in each saga, whatever their results."""
 

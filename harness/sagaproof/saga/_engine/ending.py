@@ -155,9 +155,7 @@ async def _finish(core: Core) -> None:
     if await _continue_ending(core):
         return None
     for step in unknown_steps(core.state):
-        # `resume` may just have asked. A rejection is final while nothing else has happened.
-        if core.rejected_lookups.get(step.call_id) != core.state.number:
-            await resolve(core, step, fence=True, is_late=True)
+        await resolve(core, step, fence=True, is_late=True)
     found = completion_problems(core)
     if found:
         return await escalate(core, "; ".join(found))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial as bound
-from typing import Any
+from typing import Any, Final
 
 from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import Core, describe_error
@@ -13,6 +13,8 @@ from sagaproof.saga._tools.result import Outcome
 from sagaproof.saga._tools.serialization import serialize_response
 from sagaproof.saga.journal import JournalError, NotJson
 from sagaproof.saga.tool import ABSENT, Found, Hook, Tool, Unseen
+
+_PATCH: Final = "rejected-lookups"
 
 
 async def resolve(
@@ -56,6 +58,11 @@ async def _lookup(core: Core, tool: Tool, step: StepState) -> Found | Unseen:
     """Run the lookup. Without one, return ABSENT, which a fence can still make certain."""
     if tool.lookup is None:
         return ABSENT
+    # For example, `resume` has just asked, and an irreversible call or `finish` would now ask again.
+    # Only one lookup is skipped, so that a caller who renews its credentials and retries gets through.
+    was_just_rejected = core.rejected_lookups.pop(step.call_id, None) == core.state.number
+    if was_just_rejected and core.config.port.patched(_PATCH):
+        return Unseen.IN_FLIGHT
     lookup = await call_hook(core, tool, tool.lookup, step)
     if lookup.error is None and isinstance(lookup.response, Found | Unseen):
         return lookup.response
