@@ -3,8 +3,13 @@ import logging
 from pathlib import Path
 
 import pytest
+from temporalio.worker.workflow_sandbox import SandboxRestrictions
 from tests.saga.temporal.driver import FAST_TIMERS
 from tests.temporal_server import development_server
+
+# Once a test has imported FastMCP, beartype's import hook is installed. Each sandbox would then import
+# beartype anew, which wraps `typing.Generic` once more, until some 800 sandboxes cause a RecursionError.
+SandboxRestrictions.default.passthrough_modules.add("beartype")
 
 
 @pytest.fixture(scope="module")
