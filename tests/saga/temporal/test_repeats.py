@@ -6,11 +6,11 @@ from temporalio.worker import Replayer
 from tests.saga.temporal.driver import WORKFLOWS, driving
 from tests.saga.temporal.record import REPEATS
 
-from sagaproof.saga._engine import delivery, order, unsent
+from sagaproof.saga._engine import delivery, order, outcomes, unsent
 
 pytestmark = [pytest.mark.integration, pytest.mark.asyncio]
 
-PATCHES = {delivery.PATCH, order.PATCH, unsent.PATCH}
+PATCHES = {delivery.PATCH, order.PATCH, outcomes.PATCH, unsent.PATCH}
 
 each_story = pytest.mark.parametrize("story", REPEATS)
 

@@ -14,7 +14,7 @@ from sagaproof.saga._tools.serialization import serialize_response
 from sagaproof.saga.journal import JournalError, NotJson
 from sagaproof.saga.tool import ABSENT, Found, Hook, Tool, Unseen
 
-_PATCH: Final = "rejected-lookups"
+PATCH: Final = "rejected-lookups"
 
 
 async def resolve(
@@ -61,7 +61,7 @@ async def _lookup(core: Core, tool: Tool, step: StepState) -> Found | Unseen:
     # For example, `resume` has just asked, and an irreversible call or `finish` would now ask again.
     # Only one lookup is skipped, so that a caller who renews its credentials and retries gets through.
     was_just_rejected = core.rejected_lookups.pop(step.call_id, None) == core.state.number
-    if was_just_rejected and core.config.port.patched(_PATCH):
+    if was_just_rejected and core.config.port.patched(PATCH):
         return Unseen.IN_FLIGHT
     lookup = await call_hook(core, tool, tool.lookup, step)
     if lookup.error is None and isinstance(lookup.response, Found | Unseen):
