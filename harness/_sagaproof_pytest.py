@@ -7,8 +7,6 @@ It has no assertions, so PYTEST_DONT_REWRITE.
 """
 
 # ruff: noqa: PLC0415  # deferring imports is the purpose of this module
-from __future__ import annotations
-
 import inspect
 import os
 import sys
@@ -208,7 +206,7 @@ def _measures_coverage(config: pytest.Config, args: list[str]) -> bool:
 
     try:
         return bool(tomllib.loads(_read_pyproject(project))["tool"]["sagaproof"]["coverage"])
-    except (ValueError, RecursionError, LookupError, TypeError):  # reported when the settings are read
+    except ValueError, RecursionError, LookupError, TypeError:  # reported when the settings are read
         return False
 
 

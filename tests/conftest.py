@@ -1,7 +1,5 @@
 """Mark the slow tests, run long tests first, compare messages with snapshots, and in CI forbid some skips."""
 
-from __future__ import annotations
-
 import gc
 import os
 import signal

@@ -4,8 +4,6 @@ It runs until its standard input is closed, which the kernel sees to even where 
 killed itself, the next one that is started sweeps away what it left.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Seeds of randomized tests: fixed in `./dev test`, fresh in `./dev soak`, which sets SAGAPROOF_SEED."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from typing import Any, Final

@@ -4,8 +4,6 @@ A conftest.py or a test module assigns the fixtures that it needs. They are not 
 would hide the plugin's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, ClassVar
 

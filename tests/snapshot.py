@@ -3,8 +3,6 @@
 With SAGAPROOF_SNAPSHOTS=write they are written anew instead.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Final

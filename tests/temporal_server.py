@@ -1,7 +1,5 @@
 """Temporal's development server, on loopback, for as long as a test needs it."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import socket

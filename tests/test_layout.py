@@ -1,7 +1,5 @@
 """The house keeps its shape: what lies in the roots, what committed files may name, what the lock pins."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

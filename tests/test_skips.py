@@ -1,7 +1,5 @@
 """A skip for want of a tool is a skip on a laptop and a failure in a full check."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

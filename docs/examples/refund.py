@@ -50,7 +50,7 @@ def succeeds(http, url, body=None, *, key=None, tries=1):
             if response.status_code in {400, 401, 403, 404, 405, 422}:
                 return False  # a retry cannot help
             wait = int(response.headers.get("Retry-After", wait))
-        except (httpx.HTTPError, ValueError):
+        except httpx.HTTPError, ValueError:
             pass
         if attempt + 1 < tries:
             time.sleep(wait)

@@ -1,7 +1,5 @@
 """Stateful fakes of external services. Each is imported on first use."""
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 

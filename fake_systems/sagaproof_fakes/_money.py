@@ -1,15 +1,13 @@
 """Money as whole minor units: read from text or `Decimal`, and written back; never a float."""
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal
 from functools import lru_cache
-from typing import Final, TypeAlias
+from typing import Final
 
 from sagaproof.errors import UsageError
 
-Money: TypeAlias = str | Decimal | int
+type Money = str | Decimal | int
 """An amount as a caller may write it: "2500.00", Decimal("2500"), or 250000 minor units."""
 
 # ISO 4217, list one: the currencies whose minor unit is not a hundredth.

@@ -1,7 +1,5 @@
 """Keep a dialect from ignoring a field inside a parameter. The harness checks only the top level."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Any
 

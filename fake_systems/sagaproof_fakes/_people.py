@@ -1,7 +1,5 @@
 """Made-up people for set-up that names nobody: the n-th is the same in every run."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final, NamedTuple
 

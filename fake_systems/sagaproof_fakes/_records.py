@@ -1,9 +1,7 @@
 """Rows with an id, a version and the times of their first and last write, as most services keep them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from sagaproof import Refusal, System, Table
 from sagaproof.errors import UsageError
@@ -11,7 +9,7 @@ from sagaproof.errors import UsageError
 if TYPE_CHECKING:
     from sagaproof.effects import Effect
 
-Row: TypeAlias = Mapping[str, Any]
+type Row = Mapping[str, Any]
 """A row of a table: never changed in place."""
 
 STAMPS = ("created_at", "updated_at", "version")

@@ -5,8 +5,6 @@ smallest case in which the state of the services contradicts the outcome that th
 imported on first use.
 """
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Read the files that users write or edit: text, JSON and TOML, within limits for size and nesting."""
 
-from __future__ import annotations
-
 import codecs
 import json
 import re

@@ -1,7 +1,5 @@
 """Escape the characters that a terminal would act on, or that would reorder the text around them."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Final

@@ -1,8 +1,6 @@
 # mypy: ignore-errors
 """The models of `_validation` for pydantic 1.10. The type checker only knows version 2."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any, Self

@@ -1,7 +1,5 @@
 """Have Hypothesis find the simplest value of a JSON schema, outside the user's test."""
 
-from __future__ import annotations
-
 import sys
 import warnings
 from collections.abc import Callable, Iterator, Mapping

@@ -3,8 +3,6 @@
 A project that runs on pydantic 1 can then install sagaproof without an upgrade of its production code.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -71,6 +69,6 @@ def _value_at(value: Any, path: list[str | int]) -> Any:
     for part in path:
         try:
             value = value[part]
-        except (LookupError, TypeError):
+        except LookupError, TypeError:
             break
     return value

@@ -1,7 +1,5 @@
 """Check the version of a library for a feature that needs a newer one than sagaproof itself."""
 
-from __future__ import annotations
-
 import re
 
 from sagaproof.errors import UsageError

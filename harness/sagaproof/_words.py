@@ -3,8 +3,6 @@
 Only whole words match: "total" is in `orderTotal` and `/order-totals`, but not in `totally`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from enum import StrEnum

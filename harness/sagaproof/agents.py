@@ -17,8 +17,6 @@ The model ends with a fixed text, or with the smallest value that fits the agent
 replaces that: it is called with whether the model completed its script, and returns a text or a dict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Make a fake speak a vendor's API: subclass `Dialect`, and pass it to `@explore(dialects=...)`."""
 
-from __future__ import annotations
-
 from sagaproof._wire.vendor import VendorDialect as Dialect
 from sagaproof._wire.vendor_operations import variant
 

@@ -3,8 +3,6 @@
 The methods named in an operation's `meanwhile=` receive an `Effect`.
 """
 
-from __future__ import annotations
-
 from sagaproof._model.effect import Change, Effect
 
 __all__ = ["Change", "Effect"]

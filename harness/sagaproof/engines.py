@@ -10,8 +10,6 @@
 The engine is an optional dependency (`pip install "dbos>=3.4"`) and is imported on first use.
 """
 
-from __future__ import annotations
-
 from sagaproof._drivers.engines.dbos.workflow import Dbos
 
 __all__ = ["Dbos"]

@@ -1,7 +1,5 @@
 """The exceptions that sagaproof raises. Findings are values, not exceptions."""
 
-from __future__ import annotations
-
 from difflib import get_close_matches
 from typing import ClassVar
 

@@ -6,8 +6,6 @@ script and plan of an explored test or a scenario; `sagaproof keep` writes such 
 effort of a machine for each Hypothesis profile.
 """
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 

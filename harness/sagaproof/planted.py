@@ -4,8 +4,6 @@ Register a `Planted`, a list of them, or a function that returns either, in the 
 `sagaproof.planted`.
 """
 
-from __future__ import annotations
-
 from sagaproof._api.registry import Planted
 
 __all__ = ["Planted"]

@@ -4,8 +4,6 @@ A `Sometimes` consists of stages. Each has a description and a function that tel
 run reached it.
 """
 
-from __future__ import annotations
-
 from sagaproof._sometimes.protocol import Sometimes, Stage
 
 __all__ = ["Sometimes", "Stage"]

@@ -4,8 +4,6 @@ Use `file` for a file that is appended to or rewritten, `database` for SQLite, `
 `sequence` for a list. Write a `Store` for anything else.
 """
 
-from __future__ import annotations
-
 from sagaproof._inject.storage_faults import Store
 from sagaproof._intercept.builtin_stores import database, file, mapping, sequence
 

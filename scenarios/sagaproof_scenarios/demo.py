@@ -4,8 +4,7 @@ It explores one order under outages, and then lets a machine call the tools of a
 as naive code and then on the runtime. It exits with 0 if only the naive code has problems.
 """
 
-from __future__ import annotations
-
+import contextlib
 import sys
 import textwrap
 from collections.abc import Iterator, Sequence
@@ -92,10 +91,8 @@ def _run_machine(chosen: Scenario) -> Outcome:
         options = _OPTIONS
 
     # A machine raises its problems. They are shown from the report instead.
-    try:
+    with contextlib.suppress(AssertionError):
         Support.run(_EXAMPLES)
-    except* AssertionError:
-        pass
     return Outcome(RESULTS.pop().campaign(chosen.name))
 
 

@@ -1,7 +1,5 @@
 """HTTP clients for services that can look up, undo and fence a call by its idempotency key."""
 
-from __future__ import annotations
-
 from typing import Any
 from urllib.parse import quote
 
@@ -187,5 +185,5 @@ def _error_code(error: httpx.HTTPStatusError) -> str:
     """Return the code in an error response, or an empty string."""
     try:
         return str(error.response.json()["error"]["code"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return ""

@@ -1,7 +1,5 @@
 """The SQLite database of the scenarios that have one. Each run has its own file."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Iterator
 from contextlib import closing, contextmanager

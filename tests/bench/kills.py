@@ -7,8 +7,6 @@ the recoveries from that, until N processes have been killed. The power goes at 
 disk in memory, which keeps a random part of what was not synced.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

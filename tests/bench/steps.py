@@ -6,8 +6,6 @@ desk, which is tried until it answers. So all faults that can pass, whether or n
 lead to the same calls.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import dataclass

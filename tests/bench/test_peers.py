@@ -1,7 +1,5 @@
 """The comparison with other tools: its sagas behave as described, and its measurements run."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The public surface and the stored files of every release still work. See released/README.md."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

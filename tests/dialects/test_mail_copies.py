@@ -75,7 +75,7 @@ def test_falling_back_to_single_mails_is_safe_only_after_a_rejection(send, opera
     def saga():
         try:
             send(EVERYONE)
-        except (OSError, httpx.HTTPError):
+        except OSError, httpx.HTTPError:
             for one in EVERYONE:
                 send([one])
 

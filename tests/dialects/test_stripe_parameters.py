@@ -6,7 +6,7 @@ from functools import cache
 from importlib import import_module
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Literal, get_args, get_origin
+from typing import Literal, get_args, get_origin, get_type_hints
 from urllib.parse import urlencode
 
 import httpx
@@ -15,7 +15,7 @@ import stripe
 from stripe._encode import _api_encode
 from tests.dialects.support import CARD, billing, speaking
 from tests.messages import assert_message, raises_message
-from typing_extensions import get_type_hints, is_typeddict
+from typing_extensions import is_typeddict
 
 from sagaproof._api.registry import systems
 from sagaproof._intercept.interceptors import handler_for

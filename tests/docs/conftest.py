@@ -5,8 +5,6 @@ A block whose first line is `# NAME` is written to that file, or applied to it i
 output, `...` matches any text, or any lines if it stands alone, and `<n>` matches a count.
 """
 
-from __future__ import annotations
-
 import re
 import runpy
 import shlex

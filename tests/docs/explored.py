@@ -1,7 +1,5 @@
 """A test that a page shows, or that it speaks of, explored without pytest."""
 
-from __future__ import annotations
-
 from sagaproof._api.campaigns import run_campaign
 from sagaproof._api.explored_test import Exploration
 from sagaproof._api.options import ProjectOptions, merge_settings

@@ -3,8 +3,6 @@
 A generated part lies between `<!-- generated: NAME -->` and `<!-- end -->`.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 import sys

@@ -1,7 +1,5 @@
 """Each check has a page; its two tests run: the bug is found by that check, and the fix is clean."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Any

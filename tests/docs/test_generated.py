@@ -1,7 +1,5 @@
 """The generated parts of pages are up to date, and each thing that there is has its part."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

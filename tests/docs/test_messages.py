@@ -1,7 +1,5 @@
 """`sagaproof explain` has every slug of an error, and each message that it shows is what a user sees."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Every note and incompleteness message has a snapshot and a row in docs/reference/errors.md."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import random

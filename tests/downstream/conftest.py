@@ -1,7 +1,5 @@
 """The wheel, and venvs of several releases with a user's repository in each."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The wheel in a user's repository, on each Python that is here, beside the oldest and the newest."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

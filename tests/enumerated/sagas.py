@@ -84,7 +84,7 @@ class Saga:
         try:
             for step in steps:
                 self.call(step)
-        except (Refused, InDoubt):
+        except Refused, InDoubt:
             self.give_up()
             raise
 
@@ -206,7 +206,7 @@ class Saga:
     def attempt(self, name, undo):
         try:
             undo()
-        except (Refused, InDoubt):
+        except Refused, InDoubt:
             if self.style != "swallows":
                 self.escalate(f"could not clean up {name}")
 

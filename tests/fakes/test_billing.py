@@ -1,7 +1,5 @@
 """What billing promises: states that only move as they may, money that adds up, undos that leave no trace."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

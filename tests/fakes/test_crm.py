@@ -1,7 +1,5 @@
 """What the CRM promises: moves that can be taken back, versions, contacts, and people who are made up."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What the desk promises: a person is told once, and holds to what was decided."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

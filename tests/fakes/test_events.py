@@ -1,7 +1,5 @@
 """The events of the bundled systems: which call sends what, and what comes of sagas that listen to them."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from typing import Any

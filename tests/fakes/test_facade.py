@@ -1,7 +1,5 @@
 """The package offers each system by name, and loads none before it is asked for."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

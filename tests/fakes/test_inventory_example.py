@@ -1,7 +1,5 @@
 """The page on a system of one's own says what is so: its code runs, and fails as it says."""
 
-from __future__ import annotations
-
 import importlib.util
 import re
 import sys

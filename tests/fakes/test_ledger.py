@@ -1,7 +1,5 @@
 """What the ledger promises: it balances, it only grows, and a reversal is no erasure."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

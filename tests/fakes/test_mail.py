@@ -1,7 +1,5 @@
 """What the mail service promises: what is out stays out, and what is not out can be called off."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What others do meanwhile in the bundled systems, and calls of which a part is done."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """Money is whole minor units: read without rounding, written back with all places."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 
 import pytest

@@ -15,7 +15,7 @@ def skip_without(module, name):
     """Return a feature, or skip the test in a release that is too old to have it."""
     try:
         return attrgetter(name)(import_module(module))
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         pytest.skip(f"needs {module}.{name}")
 
 

@@ -1,7 +1,5 @@
 """The operations of the four fakes from which sagas are built. The mocks imitate the same API."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 TICKET = {"id": "t_9104", "contact": "con_3", "status": "open", "assignee": "ada"}

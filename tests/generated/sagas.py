@@ -3,8 +3,6 @@
 Nothing here uses the harness.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass
 from itertools import combinations, cycle, islice

@@ -1,7 +1,5 @@
 """Fixtures of the unit tests: the small shop, and parts of a report."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

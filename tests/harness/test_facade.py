@@ -1,7 +1,5 @@
 """The public names: few, each of them there, and none loaded before it is asked for."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import subprocess

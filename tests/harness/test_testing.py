@@ -1,7 +1,5 @@
 """`check_system` passes a system that keeps the contract, and names the rule that a bad one breaks."""
 
-from __future__ import annotations
-
 import itertools
 import math
 import pickle

@@ -1,7 +1,5 @@
 """Names and texts are matched by whole words."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

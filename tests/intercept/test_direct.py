@@ -1,7 +1,5 @@
 """Direct taps: operations of a system as methods, and callables of the user's with a tap around them."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import inspect
@@ -307,7 +305,7 @@ def test_an_async_callable_is_run_as_often_as_the_fault_says(under: Under, fault
     tap = world.tool(count, cls=4)
     try:
         assert asyncio.run(tap()) == 1
-    except (ToolError, OSError):
+    except ToolError, OSError:
         assert fault != "duplicate"
     assert (len(ran), len(effects(world))) == (runs, runs)
 

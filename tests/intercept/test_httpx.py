@@ -1,7 +1,5 @@
 """The httpx tap: what clients send arrives at the gate, and what the gate says is what clients see."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import threading

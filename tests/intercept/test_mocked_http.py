@@ -135,7 +135,7 @@ def test_a_failed_attempt_reads_what_the_client_would(library, argument, fault, 
             return library.post(
                 URL, **{argument: {"scan": ("a.pdf", stream)} if argument == "files" else stream}
             )
-        except (OSError, httpx.TransportError):
+        except OSError, httpx.TransportError:
             return b"".join(stream)
 
     assert under(fault, f"{library.__name__}.post", upload) == left

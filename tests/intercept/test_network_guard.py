@@ -1,7 +1,5 @@
 """While a guard is active, nothing but loopback is connected to or resolved."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import gc

@@ -500,7 +500,7 @@ def test_boto3_on_moto(aws, plan, fixed, checks, messages, raised):
         aws.s3.put_object(Bucket="invoices", Key="7.pdf", Body=b"%PDF")
         try:
             aws.sqs.send_message(QueueUrl=aws.queue, MessageBody="7.pdf")
-        except (botocore.exceptions.ClientError, botocore.exceptions.BotoCoreError):
+        except botocore.exceptions.ClientError, botocore.exceptions.BotoCoreError:
             if fixed:
                 aws.s3.delete_object(Bucket="invoices", Key="7.pdf")
             raise

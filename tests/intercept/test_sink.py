@@ -1,7 +1,5 @@
 """A sink of telemetry that raises or blocks, behind `world.sink`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Stores that fail: what becomes of writes and process, and of a plan that asks for what cannot be."""
 
-from __future__ import annotations
-
 import json
 import sqlite3
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Callables as tools: what counts as an effect, what a repeated one is, and which errors its caller sees."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
@@ -207,7 +205,7 @@ def test_an_async_callable_is_run_as_often_as_its_fault_applies_it(fault: str, t
 
         try:
             await world.tool(pay, cls=4, ref="id", amount="cents")(500)
-        except (ToolError, OSError):
+        except ToolError, OSError:
             return "refused"
         return "completed"
 

@@ -1,7 +1,5 @@
 """`./dev mutate`: fail if the tests miss a mutant that is not recorded as equivalent."""
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import json
@@ -81,7 +79,7 @@ def _selects(selector: str, nodeid: str) -> bool:
 def _read_killers(file: str) -> dict[Key, str | None]:
     try:
         rows = json.loads((_KILLERS / f"{file}.json").read_text(encoding="utf-8"))
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return {}
     return {(function, change): killer for function, change, killer in rows}
 

@@ -1,7 +1,5 @@
 """The record of the mutants that no test can kill, and its comparison with the result of a run."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Mapping
 from pathlib import Path

@@ -4,7 +4,6 @@
 repository's root, and calls each function through frames of its own, which the harness takes for the user's.
 """
 
-from __future__ import annotations
 import __future__
 
 import ast

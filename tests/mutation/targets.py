@@ -1,7 +1,5 @@
 """The files that are mutated, each with the fast tests that have to kill its mutants."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

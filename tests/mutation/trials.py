@@ -1,7 +1,5 @@
 """Run collected tests against one mutant at a time, each in a fork of this process."""
 
-from __future__ import annotations
-
 import gc
 import math
 import mmap

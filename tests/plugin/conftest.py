@@ -1,7 +1,5 @@
 """One way to show what a user of pytest sees: `example({...files}).run(...)`."""
 
-from __future__ import annotations
-
 import re
 import sys
 import textwrap

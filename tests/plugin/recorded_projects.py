@@ -1,7 +1,5 @@
 """Small projects for the tests of `--saga-scan` and `init --from-test`."""
 
-from __future__ import annotations
-
 ORDERS = """
     import httpx
 

@@ -1,7 +1,5 @@
 """Nothing that is wrong with a test or its settings passes, and the first line says what it is."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

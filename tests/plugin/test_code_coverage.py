@@ -1,7 +1,5 @@
 """What a user sees of --saga-coverage: the undo lines that no fault has reached, beside pytest-cov or not."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

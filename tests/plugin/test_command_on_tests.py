@@ -1,7 +1,5 @@
 """The command `sagaproof` on explored tests: FILE or FILE::TEST."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

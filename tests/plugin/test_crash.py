@@ -1,7 +1,5 @@
 """What a user sees of a test under @explore(recover=...): it is killed at each call and each write."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

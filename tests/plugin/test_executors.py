@@ -1,7 +1,5 @@
 """Any executor runs the plans of a user's test, and the report is the one that one process writes."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What a user sees of tests under @explore."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Findings and notes describe what happened in a run with a real client or a restart."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

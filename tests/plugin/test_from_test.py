@@ -1,7 +1,5 @@
 """Tests for `sagaproof init --from-test`."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """freezegun and time-machine as decorators of an explored test."""
 
-from __future__ import annotations
-
 import datetime as dt
 from typing import Any
 

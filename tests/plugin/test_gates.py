@@ -1,7 +1,5 @@
 """Gates, baseline and other forms of the report, as options of pytest."""
 
-from __future__ import annotations
-
 from typing import Any
 from xml.etree import ElementTree as ET
 

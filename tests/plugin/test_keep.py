@@ -1,7 +1,5 @@
 """`sagaproof keep`: what it writes fails for the finding, and passes on the mended saga."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A machine in a user's project: its failure message, reports, levels, baseline and regression tests."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Beside other plugins, other tools and other projects: each is left as it was."""
 
-from __future__ import annotations
-
 import json
 import sys
 from typing import Any

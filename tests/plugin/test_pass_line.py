@@ -1,7 +1,5 @@
 """What the terminal summary says of a pass: what was checked, what was escalated, and what was left out."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A file of kept tests: what is in it stays as it is, what is new comes to its end under an own name."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from unittest import SkipTest

@@ -1,7 +1,5 @@
 """--saga-plan: one plan, in the tests that it belongs to."""
 
-from __future__ import annotations
-
 import shlex
 from typing import Any
 

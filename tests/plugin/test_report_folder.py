@@ -1,7 +1,5 @@
 """--saga-report: one report of all explored tests, whole or absent."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests for `pytest --saga-scan`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The line about a slow campaign: on a terminal, past the capture of output, and gone at the end."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from types import SimpleNamespace

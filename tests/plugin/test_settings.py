@@ -1,7 +1,5 @@
 """Where settings come from: command line, then the decorator, then pyproject.toml."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

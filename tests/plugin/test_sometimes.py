@@ -1,7 +1,5 @@
 """States that a test should reach: required by pyproject.toml, the decorator and the command line."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The fixture `world` in tests that explore nothing."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

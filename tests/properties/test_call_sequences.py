@@ -1,7 +1,5 @@
 """Random calls to a small bank: what is stored is always the sum of what the log says was changed."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from typing import Any
@@ -108,7 +106,7 @@ def make(world: WorldHandle, call: tuple[str, dict[str, Any], str | None]) -> No
             bank.undo_by_key("pay_in", str(key))
         else:
             getattr(bank, name)(**args, key=key)
-    except (ToolError, OSError, asyncio.CancelledError):
+    except ToolError, OSError, asyncio.CancelledError:
         pass
 
 

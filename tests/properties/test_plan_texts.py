@@ -1,7 +1,5 @@
 """Whatever a plan holds, its text gives it back."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 from tests.seeds import property_settings

@@ -1,7 +1,5 @@
 """Tables under random writes: snapshots against deep copies, the fold of changes against whole states."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

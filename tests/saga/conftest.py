@@ -1,7 +1,5 @@
 """A small world for the runtime: services that lose answers, land late, forget nothing and die on demand."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass, field

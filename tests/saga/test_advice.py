@@ -1,7 +1,5 @@
 """The product says when it is not needed, and is silent when it is."""
 
-from __future__ import annotations
-
 import pytest
 from tests.messages import raises_message
 

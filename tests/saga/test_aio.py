@@ -1,7 +1,5 @@
 """The async runtime is the same runtime; a cancellation loses nothing and stops no unwind."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Coroutine
 from dataclasses import dataclass, field
@@ -215,7 +213,7 @@ async def test_an_async_generator_that_nobody_reads_to_its_end_gives_the_saga_up
     bank = Bank()
     saga = bank.start()
 
-    async def words() -> AsyncGenerator[Outcome, None]:
+    async def words() -> AsyncGenerator[Outcome]:
         async with saga:
             yield await credit(saga, "a")
             yield await credit(saga, "b")

@@ -1,7 +1,5 @@
 """What a journal can hold is the same before and after a restart, and what it cannot hold says so."""
 
-from __future__ import annotations
-
 import json
 import math
 

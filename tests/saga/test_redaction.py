@@ -1,7 +1,5 @@
 """Credentials are removed from text and data; identifiers that look like them stay."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """A tool says what it takes, and refuses to be declared in a way that cannot work."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from decimal import Decimal
 from typing import Any

@@ -1,7 +1,5 @@
 """A PostgreSQL of the tests' own: started when it is first asked for, gone with the session."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

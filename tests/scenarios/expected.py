@@ -1,7 +1,5 @@
 """What every bundled scenario has to come to: its known findings, over complete pairs of faults."""
 
-from __future__ import annotations
-
 import json
 import os
 from dataclasses import replace

@@ -3,8 +3,6 @@
 It shares nothing with the counting of the harness: a check that sees each run writes down what it needs.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 So no await needs a point of its own: whoever is killed at each call and each write was killed everywhere.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
 
 import pytest

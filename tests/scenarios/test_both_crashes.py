@@ -1,7 +1,5 @@
 """A simulated crash and a real one give the same history and the same verdicts, whatever is killed where."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AbstractContextManager

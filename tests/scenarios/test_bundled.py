@@ -1,7 +1,5 @@
 """Every bundled scenario has just the findings that are kept beside it, over complete pairs of faults."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import pytest

@@ -1,7 +1,5 @@
 """The story on DBOS over a SQLite file: each variant has the findings that it is known to have."""
 
-from __future__ import annotations
-
 import pytest
 from tests.messages import assert_message
 from tests.scenarios.expected import campaign_of, require_expected

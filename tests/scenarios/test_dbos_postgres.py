@@ -1,7 +1,5 @@
 """The story on DBOS over PostgreSQL: the same findings as over SQLite, and none of a database in use."""
 
-from __future__ import annotations
-
 import pytest
 from tests.messages import assert_message
 from tests.scenarios.expected import require_expected

@@ -1,7 +1,5 @@
 """In the story of the person who answers, the answer settles what the saga could not."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

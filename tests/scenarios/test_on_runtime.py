@@ -1,7 +1,5 @@
 """The scenarios on the runtime: no finding over complete pairs of faults, killed everywhere."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import pytest

@@ -1,7 +1,5 @@
 """Every planted bug is seen by a check that is meant for it, and no right saga by any."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import cache

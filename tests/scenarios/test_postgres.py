@@ -1,7 +1,5 @@
 """No PostgreSQL outlives the tests that it was started for, however these come to their end."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys
@@ -52,7 +50,7 @@ def is_running(process: int) -> bool:
     """Whether it does anything; one that ended may wait for somebody to ask how."""
     try:
         return bool(Path(f"/proc/{process}/cmdline").read_bytes())
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return False
 
 

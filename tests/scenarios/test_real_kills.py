@@ -3,8 +3,6 @@
 A thousand of them, and as many power losses: `./dev bench kills`.
 """
 
-from __future__ import annotations
-
 import pytest
 from tests.bench.kills import kill
 

@@ -1,7 +1,5 @@
 """Nothing in a report is a figure that was not counted: all of them are counted again, apart from it."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from typing import Final

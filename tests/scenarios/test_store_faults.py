@@ -1,7 +1,5 @@
 """Whatever the journal does: sagas on the runtime end right, or say that they cannot, also if killed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

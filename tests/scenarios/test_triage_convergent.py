@@ -1,7 +1,5 @@
 """Writes that converge: no finding over pairs of faults; all of them with SAGAPROOF_WHOLE=1."""
 
-from __future__ import annotations
-
 import pytest
 from tests.scenarios.expected import require_clean_in_pairs
 

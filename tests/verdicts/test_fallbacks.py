@@ -121,7 +121,7 @@ def campaign_of(saga, plan=None, shop=Shop, **options):
 def undo(call, ref):
     try:
         call(ref)
-    except (Refused, InDoubt):
+    except Refused, InDoubt:
         log.exception("%s is left", ref)
 
 
@@ -280,7 +280,7 @@ def test_a_step_in_an_error_handler_gets_a_fault_too():
         hold = shop.hold("mug")
         try:
             shop.charge("visa", 300)
-        except (Refused, InDoubt):
+        except Refused, InDoubt:
             shop.add_note("o-7", "payment refused")
             undo(shop.release, hold)
             raise
@@ -550,7 +550,7 @@ def pay_in_fewer_steps(releases=True):
             hold = shop.hold("visa")
             try:
                 shop.charge("visa", 300)
-            except (Refused, InDoubt):
+            except Refused, InDoubt:
                 if releases:
                     undo(shop.release, hold)
                 raise

@@ -39,7 +39,7 @@ class Silent:
         while self.stack:
             try:
                 self.crm.set_ticket_status(ticket_id="T1", status=self.stack.pop(), key=f"u{len(self.stack)}")
-            except (ToolError, TimeoutError):
+            except ToolError, TimeoutError:
                 claim = self.report()
         return claim
 

@@ -37,11 +37,11 @@ def problems_of(steps, *, bug="", has_keys=True):
         try:
             for number, step in enumerate(steps):
                 undos.append(make(world.direct, step, f"step-{number}"))
-        except (ToolError, TimeoutError):
+        except ToolError, TimeoutError:
             for undo in undos if bug == "order" else reversed(undos):
                 try:
                     undo()
-                except (ToolError, TimeoutError):
+                except ToolError, TimeoutError:
                     if bug != "swallow":
                         log.exception("a compensation failed")
             raise
@@ -157,7 +157,7 @@ def test_steps_that_look_like_a_rollback_in_the_wrong_order_stay_after_a_pivot(o
             world.direct.crm.set_ticket_status(ticket_id="9104", status=status)
         try:
             world.direct.mail.send(to="kim@acme.test", subject="Sorry", body="Sorry")
-        except (ToolError, TimeoutError):
+        except ToolError, TimeoutError:
             if outcome == "raises":
                 raise
             return outcome
@@ -265,7 +265,7 @@ def test_an_observed_update_that_changes_nothing_is_undone_by_the_same_request(p
         try:
             tickets.set_status("t_1", "open")
             tickets.close("t_1")
-        except (ToolError, TimeoutError):
+        except ToolError, TimeoutError:
             tickets.set_status("t_1", previous)
             return "compensated"
         return "completed"
@@ -286,7 +286,7 @@ def test_the_restore_of_an_unchanged_value_is_no_retry_because_it_shares_helpers
         try:
             update(tickets, "open")
             tickets.close("t_1")
-        except (ToolError, TimeoutError):
+        except ToolError, TimeoutError:
             update(tickets, previous)
             return "compensated"
         return "completed"

@@ -32,7 +32,7 @@ def story(retry, rollback, **options):
         credit = retry(billing.issue_credit)(customer="cus_7", amount=900, key="credit")
         try:
             retry(crm.set_ticket_status)(ticket_id="9104", status="solved", key="status")
-        except (ToolError, TimeoutError):
+        except ToolError, TimeoutError:
             rollback(lambda: retry(billing.reverse_credit)(credit_id=credit["id"], key="undo"))
             raise
 
@@ -125,7 +125,7 @@ def test_an_undo_that_retries_by_recursion_does_not_end(over_http):
 
         try:
             world.direct.crm.set_ticket_status(ticket_id="9104", status="solved")
-        except (ToolError, TimeoutError):
+        except ToolError, TimeoutError:
             with httpx.Client() as client:
                 undo()
             raise

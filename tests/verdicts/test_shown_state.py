@@ -125,7 +125,7 @@ def redeeming(undo, *, logs=True):
         except Refused:
             try:
                 undo(club)
-            except (Refused, InDoubt):
+            except Refused, InDoubt:
                 if logs:
                     LOG.exception("could not give m-1 the points back")
             raise
@@ -270,7 +270,7 @@ def two_purchases(second_refund):
             for points in reversed(undos):
                 try:
                     club.award("m-1", points)
-                except (Refused, InDoubt):
+                except Refused, InDoubt:
                     LOG.exception("could not give m-1 %d points back", points)
             raise
 

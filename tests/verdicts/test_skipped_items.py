@@ -66,7 +66,7 @@ def process(depot, order, report=log.exception):
     except Refused:
         try:
             depot.release(hold)
-        except (Refused, TimeoutError):
+        except Refused, TimeoutError:
             report(f"{hold} is left")
         raise
 
@@ -77,7 +77,7 @@ def job_with(on_failure=None, result=None, after=None, report=log.exception):
         for order in ORDERS:
             try:
                 process(depot, order, report)
-            except (Refused, TimeoutError):
+            except Refused, TimeoutError:
                 skipped.append(order)
                 if on_failure:
                     on_failure(depot, order)
@@ -177,7 +177,7 @@ def test_the_finished_items_may_stay_if_the_job_is_cancelled():
         for order in ORDERS:
             try:
                 await AsyncDepot().hold(order)
-            except (Refused, TimeoutError):
+            except Refused, TimeoutError:
                 log.exception("skipped %s", order)
 
     @explore(saga=job, systems=[observed(AsyncDepot, writes=WRITES[:1], errors=Refused)])
@@ -209,12 +209,12 @@ def test_a_saga_may_try_each_item_and_then_roll_all_back(logs_undo, expected):
         for order in ORDERS:
             try:
                 holds.append(depot.hold(order))
-            except (Refused, TimeoutError):
+            except Refused, TimeoutError:
                 log.exception("no hold for %s", order)
         for hold in reversed(holds) if len(holds) < len(ORDERS) else ():
             try:
                 depot.release(hold)
-            except (Refused, TimeoutError):
+            except Refused, TimeoutError:
                 if logs_undo:
                     log.exception("%s is left", hold)
 
@@ -402,7 +402,7 @@ def test_a_job_that_retries_a_commit_is_searched_without_an_error():
         for order in ORDERS[:2]:
             try:
                 Depot().ship(order)
-            except (Refused, TimeoutError):
+            except Refused, TimeoutError:
                 log.exception("skipped %s", order)
                 continue
             for _ in range(3):

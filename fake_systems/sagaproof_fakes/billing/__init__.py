@@ -43,8 +43,6 @@ it. A captured payment cannot be voided (409 `captured`), only refunded. A spent
 gone once its capture is refunded.
 """
 
-from __future__ import annotations
-
 from sagaproof_fakes.billing.system import Billing
 
 __all__ = ["Billing"]

@@ -1,7 +1,5 @@
 """The tables of the billing service, and the helpers that its operations share."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from sagaproof import Refusal, Table

@@ -1,7 +1,5 @@
 """Bulk operations that issue and reverse credits."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 

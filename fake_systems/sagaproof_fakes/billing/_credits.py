@@ -1,7 +1,5 @@
 """Credits: money owed to a customer. A reversal is a line of its own; the credit stays beside it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from sagaproof import Refusal, operation

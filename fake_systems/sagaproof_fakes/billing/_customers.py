@@ -1,7 +1,5 @@
 """Customers: create, delete, set the address, read."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from sagaproof import Refusal, operation

@@ -1,7 +1,5 @@
 """Invoices: draft, open, paid, void, uncollectible. How they get paid is with the payments."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from sagaproof import Refusal, operation

@@ -1,7 +1,5 @@
 """Payments: authorize and capture, charge at once, pay an invoice, void, refund."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from sagaproof import operation

@@ -1,7 +1,5 @@
 """Set-up methods of the billing service."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from sagaproof.errors import UsageError, suggest

@@ -4,17 +4,15 @@ Pure: a row in, the changed fields out, or a `Refusal`. A code that starts with 
 requested is already done. Nothing here writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
 from sagaproof import Refusal
 from sagaproof_fakes._money import pretty
 from sagaproof_fakes._records import Row
 
-Fields: TypeAlias = dict[str, Any]
-_Otherwise: TypeAlias = Mapping[str, tuple[str, str]]
+type Fields = dict[str, Any]
+type _Otherwise = Mapping[str, tuple[str, str]]
 
 
 def positive(amount: int, what: str) -> int:

@@ -3,8 +3,6 @@
 The fake's own API has no routes for them, so the dialect does the work.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager

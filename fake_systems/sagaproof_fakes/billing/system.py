@@ -1,7 +1,5 @@
 """Billing put together from its parts, with the invariants that hold after each commit."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from typing import ClassVar

@@ -33,8 +33,6 @@ These conflicts get 409: an address that is taken (`contact_exists`), deleting a
 (`illegal_transition`).
 """
 
-from __future__ import annotations
-
 from sagaproof_fakes.crm.system import Crm
 
 __all__ = ["Crm"]

@@ -1,7 +1,5 @@
 """The contacts of the CRM."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from sagaproof import Refusal, Table, invariant, operation

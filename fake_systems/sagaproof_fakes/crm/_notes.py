@@ -1,7 +1,5 @@
 """Internal notes and public replies on tickets."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from sagaproof import Refusal, Table, invariant, operation

@@ -1,7 +1,5 @@
 """The orders of the CRM."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from sagaproof import Refusal, Table, invariant, operation

@@ -1,7 +1,5 @@
 """The rules of the CRM, pure: versions, and which status may follow which."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The tickets of the CRM."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from sagaproof import Refusal, Table, invariant, operation

@@ -1,7 +1,5 @@
 """The CRM put together from its parts."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from sagaproof_fakes.crm._notes import Notes

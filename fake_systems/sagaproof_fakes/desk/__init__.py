@@ -12,8 +12,6 @@
 key. The first decision of `resolve` is final, and a different one gets 409 (`already_resolved`).
 """
 
-from __future__ import annotations
-
 from sagaproof_fakes.desk.system import Desk
 
 __all__ = ["Desk"]

@@ -1,7 +1,5 @@
 """The desk: cases for a person, from open to resolved."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Mapping
 from typing import Any, ClassVar

@@ -33,8 +33,6 @@ frozen account (`account_frozen`), a pending transfer that is resolved (`already
 404 (`not_found`), and unbalanced postings get 422.
 """
 
-from __future__ import annotations
-
 from sagaproof_fakes.ledger.system import Ledger
 
 __all__ = ["Ledger"]

@@ -1,7 +1,5 @@
 """Accounts, and how an entry gets into the journal: the one place that writes entries and balances."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 

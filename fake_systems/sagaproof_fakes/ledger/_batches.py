@@ -1,7 +1,5 @@
 """Bulk operations that post and reverse transfers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """The chain of hashes that makes the journal append-only: each entry seals the one before it. Pure."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

@@ -3,8 +3,6 @@
 It judges each entry as it takes it: by its seal, as a double entry, and by what came before it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

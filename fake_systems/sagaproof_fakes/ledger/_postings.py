@@ -1,7 +1,5 @@
 """Postings, pure: reading them from a call, checking that they balance, turning them round, summing them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple

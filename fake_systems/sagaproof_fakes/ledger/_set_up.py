@@ -1,7 +1,5 @@
 """Set-up of the ledger by Python: the accounts and transfers that are there before a run."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from sagaproof.errors import UsageError, suggest

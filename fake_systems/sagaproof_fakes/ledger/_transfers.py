@@ -1,7 +1,5 @@
 """Transfers: post, hold as pending, post or void what is pending, reverse by a counter-entry. And reads."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 

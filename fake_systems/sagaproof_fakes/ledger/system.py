@@ -1,7 +1,5 @@
 """The ledger put together from its parts, with the invariants that hold after each commit."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from sagaproof import invariant

@@ -23,8 +23,6 @@ world's clock, and cancelling it then gets 409 (`already_sent`). An accepted mai
 notice: read `GET /bounces`.
 """
 
-from __future__ import annotations
-
 from sagaproof_fakes.mail.system import Mail
 
 __all__ = ["Mail"]

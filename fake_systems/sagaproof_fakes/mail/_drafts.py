@@ -1,7 +1,5 @@
 """Drafts and scheduled mails, which can still be cancelled."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from sagaproof import Refusal, Table, operation

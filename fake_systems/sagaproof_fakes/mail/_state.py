@@ -1,7 +1,5 @@
 """The rules of the mail service, pure: what an address and a moment look like, and what is due."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """The mail service: sending and bounces."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from sagaproof import Refusal, Table, invariant, operation

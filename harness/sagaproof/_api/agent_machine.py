@@ -1,7 +1,5 @@
 """`AgentMachine`: a Hypothesis state machine that calls the tools of a saga as an agent would."""
 
-from __future__ import annotations
-
 import sys
 import unittest
 import warnings
@@ -395,7 +393,7 @@ def _needs_lessons(trials: ScriptRuns, script: Script, plan: Plan) -> bool:
     """Return whether a tool may fail on a response: the test has no lessons, or the code has changed."""
     try:
         trial = trials.of(script, plan)
-    except (UnusableResponse, NotInjected, MissingField):
+    except UnusableResponse, NotInjected, MissingField:
         return True
     # A tool that fails on a read never gets to its write, and an undo that does so looks like a bug.
     fault_free = trial.history.twin or trial.history

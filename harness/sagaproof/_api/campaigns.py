@@ -1,7 +1,5 @@
 """Run a campaign or replay a plan, for the plugin and the command line or directly from Python."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace

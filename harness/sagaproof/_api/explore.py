@@ -1,11 +1,9 @@
 """The `@explore` decorator."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, ParamSpec, Unpack, overload
+from typing import Any, Unpack, overload
 
 from _sagaproof_options import ExploreOptions
 from sagaproof._api.explored_test import ARGUMENTS, MARK, Exploration, parse_arguments
@@ -19,13 +17,11 @@ from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._wire.vendor import DialectSpec
 from sagaproof.errors import UsageError
 
-P = ParamSpec("P")
-
 
 @overload
-def explore(body: Callable[P, object], /) -> Callable[P, None]: ...
+def explore[**P](body: Callable[P, object], /) -> Callable[P, None]: ...
 @overload
-def explore(
+def explore[**P](
     *,
     saga: Callable[..., Any] | str | None = None,
     claim: Callable[..., object] | None = None,

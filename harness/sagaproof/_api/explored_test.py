@@ -1,7 +1,5 @@
 """The declaration of a test. `@explore`, a `Scenario` and an `AgentMachine` each convert to one."""
 
-from __future__ import annotations
-
 import inspect
 import pkgutil
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -279,7 +277,7 @@ def _parse(name: str, value: Any, where: str) -> Any:
     if name in _MAPPINGS:
         try:
             return dict(value)
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             raise UsageError(
                 f"{name}={value!r} is not a mapping", where=where, advice="Give a dict."
             ) from None

@@ -1,7 +1,5 @@
 """The exception and the message with which an explored test fails."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from sagaproof._model.redacted_names import respelled

@@ -7,8 +7,6 @@ Only what the test itself declares is checked. `[tool.sagaproof]` and the comman
 so their values need not matter in each.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import Final

@@ -1,7 +1,5 @@
 """Convert the class attributes of an `AgentMachine` to an `Exploration`, and report those it cannot apply."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace

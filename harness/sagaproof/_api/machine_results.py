@@ -1,7 +1,5 @@
 """The statistics and the campaign of an `AgentMachine`, and the report and regression test of a problem."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Combine the options of an `AgentMachine` with those of the project and of the pytest session."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace

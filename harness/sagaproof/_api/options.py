@@ -1,7 +1,5 @@
 """Validate the options of the table and combine them into the settings of a campaign."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Format the progress of a campaign, its expected time and its first problem."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from sagaproof._report.schema import ProblemPart

@@ -3,8 +3,6 @@
 Each private name is fetched with `require`, which raises if a release of pytest has changed it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import shutil

@@ -1,7 +1,5 @@
 """Load the systems, scenarios and planted bugs that packages register as entry points."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -10,7 +8,7 @@ from importlib import import_module
 from importlib.metadata import EntryPoint, entry_points
 from pathlib import Path
 from types import MappingProxyType
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from sagaproof._intercept.databases.declaration import DatabaseSpec
 from sagaproof._intercept.databases.system import Database
@@ -70,9 +68,8 @@ SCENARIOS = "sagaproof.scenarios"
 PLANTED = "sagaproof.planted"
 
 _NATIVE = "native"
-_Registered = TypeVar("_Registered", Planted, Scenario)
 
-SystemSpec: TypeAlias = "str | type[System] | System | ObservedService | RestService | DatabaseSpec"
+type SystemSpec = "str | type[System] | System | ObservedService | RestService | DatabaseSpec"
 """A registered name, a `module:Class`, a class, an instance, or a declared service or database."""
 
 
@@ -233,7 +230,9 @@ def planted(names: Iterable[str] = ()) -> list[Planted]:
     return [known[name] for name in sorted(names or known)]
 
 
-def _load_values(point: EntryPoint, kind: type[_Registered]) -> list[_Registered]:
+def _load_values[Registered: (Planted, Scenario)](
+    point: EntryPoint, kind: type[Registered]
+) -> list[Registered]:
     """Load an entry point that names a value, a list of values, or a function that returns either."""
     loaded = _load(point)
     if callable(loaded) and not isinstance(loaded, kind):

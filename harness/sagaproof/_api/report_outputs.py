@@ -1,7 +1,5 @@
 """Apply the baseline and the gates to a report, and write it as JUnit XML, Markdown or a new baseline."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Build the `Subject` of a campaign from an `Exploration`."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 import sys

@@ -1,7 +1,5 @@
 """Choose the tests to explore, so that each call site is explored once."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Explore one action of an ordinary test: record its failures, and judge them with inferred declarations."""
 
-from __future__ import annotations
-
 import linecache
 import shlex
 from collections.abc import Collection, Iterator

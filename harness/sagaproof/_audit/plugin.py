@@ -1,7 +1,5 @@
 """The pytest hooks of the audit: watch the suite, then explore the tests that were chosen."""
 
-from __future__ import annotations
-
 import json
 import sys
 import tempfile

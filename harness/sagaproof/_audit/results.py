@@ -1,7 +1,5 @@
 """The results of an audit, as plain JSON that the workers of pytest-xdist send to the controller."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import TypedDict
 

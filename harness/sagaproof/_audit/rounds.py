@@ -1,7 +1,5 @@
 """Divide the time of an audit: every call site gets one fault before any gets a second."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The text of an audit: one ranked list of problems, the failure table, and what was and was not explored."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 from math import ceil

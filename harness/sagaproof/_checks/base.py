@@ -1,7 +1,5 @@
 """The base of the built-in checks. The judge, the levels and the diagnosis read what a check declares."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass

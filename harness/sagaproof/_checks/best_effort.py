@@ -1,7 +1,5 @@
 """Hide best-effort steps from the checks: they may fail, need no compensation and are no pivot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from weakref import WeakKeyDictionary

@@ -3,9 +3,7 @@
 It sees one history at a time, and extracts what it needs to remember.
 """
 
-from __future__ import annotations
-
-from typing import Any, Protocol, TypeAlias, runtime_checkable
+from typing import Any, Protocol, runtime_checkable
 
 from sagaproof._checks.protocol import Facts, RunCheck, Verdict
 from sagaproof._model.history import History
@@ -53,5 +51,5 @@ class CampaignCheck(Protocol):
         """Return a new fold for a new campaign."""
 
 
-Check: TypeAlias = RunCheck | CampaignCheck
+type Check = RunCheck | CampaignCheck
 """A run check, a campaign check, or both."""

@@ -1,7 +1,5 @@
 """The one place that lists the checks, in the order in which reports name them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

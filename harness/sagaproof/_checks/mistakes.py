@@ -1,11 +1,9 @@
 """The mistakes that a history can reveal, with the impact of each and its title in reports."""
 
-from __future__ import annotations
-
 from enum import Enum, StrEnum
-from typing import Final, Literal, NamedTuple, TypeAlias
+from typing import Final, Literal, NamedTuple
 
-Severity: TypeAlias = Literal["critical", "high", "medium", "low"]
+Severity = Literal["critical", "high", "medium", "low"]
 SEVERITIES: Final[tuple[Severity, ...]] = ("critical", "high", "medium", "low")
 
 

@@ -3,17 +3,15 @@
 A check whose precondition never occurred has proved nothing, and must not report that it held.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Final, NamedTuple, Protocol, TypeAlias, runtime_checkable
+from typing import Final, NamedTuple, Protocol, runtime_checkable
 
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 
-RunName: TypeAlias = tuple[str, Plan]
+RunName = tuple[str, Plan]
 """Identifies a run by the name of its script and its plan."""
 
 

@@ -1,7 +1,5 @@
 """Say in a violation what the state of `state=` shows of the effects to which it objects."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from fractions import Fraction
 from typing import Final

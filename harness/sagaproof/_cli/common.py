@@ -2,14 +2,12 @@
 
 # ruff: noqa: PLC0415 - `sagaproof saga` imports this module without the dependencies of the harness
 
-from __future__ import annotations
-
 import inspect
 import os
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, redirect_stdout
-from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
@@ -41,13 +39,11 @@ VerboseFlag = Annotated[
     ),
 ]
 
-_Command = TypeVar("_Command", bound=Callable[..., None])
 
-
-def table_options(name: str) -> Callable[[_Command], _Command]:
+def table_options[Command: Callable[..., None]](name: str) -> Callable[[Command], Command]:
     """Give a command the options that the table lists for it. They arrive unparsed in its `**options`."""
 
-    def decorate(command: _Command) -> _Command:
+    def decorate(command: Command) -> Command:
         signature = inspect.signature(command, eval_str=True)
         *parameters, _ = signature.parameters.values()
         for option in options_for(name):

@@ -1,7 +1,5 @@
 """The `sagaproof explain` command: the documentation of any id that sagaproof prints."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """The `sagaproof init` command."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Operate on a production journal and describe it, for the `sagaproof saga` commands."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import sys

@@ -1,7 +1,5 @@
 """The `sagaproof keep` command: write a finding as an ordinary test, with its script and plan pinned."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Annotated, Any

@@ -1,7 +1,5 @@
 """The `sagaproof list` command: scenarios, systems, dialects, checks and faults."""
 
-from __future__ import annotations
-
 import inspect
 import json
 import textwrap

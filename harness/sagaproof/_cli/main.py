@@ -1,7 +1,5 @@
 """The entry point of the `sagaproof` command, which registers the subcommands."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from typing import Annotated

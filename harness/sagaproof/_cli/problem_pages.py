@@ -1,7 +1,5 @@
 """The pages that `sagaproof explain` prints for a problem and for a warning."""
 
-from __future__ import annotations
-
 import textwrap
 from importlib.resources import files
 from typing import Final

@@ -1,7 +1,5 @@
 """The `sagaproof replay` command: run one plan of a scenario or a test."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any
 
 import typer

@@ -1,7 +1,5 @@
 """The `sagaproof report` command: merge, compare, convert or show existing reports."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Annotated, Any

@@ -1,7 +1,5 @@
 """The `sagaproof run` command: explore scenarios, and run explored tests with pytest in this process."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
@@ -284,7 +282,7 @@ def _suggest_test(target: str) -> str:
     file, _, test = target.partition("::")
     try:
         tree = ast.parse(Path(file).read_bytes())
-    except (OSError, SyntaxError, ValueError):  # pytest has reported it
+    except OSError, SyntaxError, ValueError:  # pytest has reported it
         return ""
     known = {one.name for one in ast.walk(tree) if isinstance(one, ast.FunctionDef | ast.AsyncFunctionDef)}
     name = test.rpartition("::")[2].partition("[")[0]

@@ -1,8 +1,6 @@
 """The `sagaproof saga` commands: list, show, resolve, retry and prune the sagas in a production journal."""
 
 # ruff: noqa: PLC0415  # the runtime needs pydantic 2, and the other commands work without it
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

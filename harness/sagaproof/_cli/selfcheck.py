@@ -1,7 +1,5 @@
 """The `sagaproof selfcheck` command: run the planted bugs, the ablation and the comparison with baselines."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from typing import Annotated

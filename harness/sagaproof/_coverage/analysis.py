@@ -1,7 +1,5 @@
 """Find the compensation code in the user's files, and compare it with the measured lines."""
 
-from __future__ import annotations
-
 import ast
 import json
 import tempfile
@@ -51,7 +49,7 @@ def regions(
     """
     try:
         tree = ast.parse(source)
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return []
     going = frozenset(forward)
     found = {region for line in undo if line not in going for region in _around(tree, line, going)}

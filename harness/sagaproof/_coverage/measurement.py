@@ -4,8 +4,6 @@ A second measurement would stop the user's, so an existing one is shared: its da
 campaign and is handed back afterwards. Its own data, contexts and reports are unaffected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from importlib.util import find_spec

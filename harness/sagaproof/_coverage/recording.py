@@ -1,7 +1,5 @@
 """Record the call sites of compensations, and the arcs that ran under each plan."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 import sys

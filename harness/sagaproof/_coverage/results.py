@@ -1,7 +1,5 @@
 """The result of measuring the compensation code of a campaign."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 Branch = tuple[int, int]

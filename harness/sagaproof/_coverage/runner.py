@@ -1,7 +1,5 @@
 """A runner that measures its runs, including those in forked processes."""
 
-from __future__ import annotations
-
 from typing import Any, Self
 
 from sagaproof._coverage.analysis import analysed

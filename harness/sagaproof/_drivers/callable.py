@@ -1,7 +1,5 @@
 """The driver for a test body that is itself the saga."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Sequence
 from typing import Any

@@ -4,8 +4,6 @@ Messages are caught where they would leave the process, and are handled by Celer
 imported only after the user has named one of its tasks.
 """
 
-from __future__ import annotations
-
 import copy
 import inspect
 import sys

@@ -4,8 +4,6 @@ The runner does its work where the test reaches the saga. Late calls, recovery a
 the test's fixtures and mocks while they are still active.
 """
 
-from __future__ import annotations
-
 import asyncio
 import dis
 import inspect
@@ -393,7 +391,7 @@ def failure_of(test: Callable[[], None]) -> BaseException | None:
     """Run a test and return the exception that it ends with, if any."""
     try:
         test()
-    except (KeyboardInterrupt, GeneratorExit):
+    except KeyboardInterrupt, GeneratorExit:
         raise
     except BaseException as error:  # noqa: BLE001  # pytest's outcomes and a stopped saga are no Exception
         return error

@@ -1,7 +1,5 @@
 """`world.journal`: the production journal, in memory, with its writes as fault points."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The interface between a run and the code under test."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from typing import Any, Final, Protocol

@@ -1,7 +1,5 @@
 """Read the outcome that a saga reports, and the exceptions that reached its caller."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import fields, is_dataclass
 from dis import opmap
@@ -86,7 +84,7 @@ def _translated(value: object, claim: Callable[[Any], object]) -> object:
     """Apply `claim`. Its exceptions are usage errors, or a typo would pass as the outcome "raised"."""
     try:
         said = claim(value)
-    except (AssertionError, SagaproofError):
+    except AssertionError, SagaproofError:
         raise
     except Exception as error:
         raise UsageError(

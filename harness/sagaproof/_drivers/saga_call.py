@@ -1,7 +1,5 @@
 """Find the call that `saga=` names while a test body runs: a function, or a request of a test client."""
 
-from __future__ import annotations
-
 import copy
 import inspect
 import io

@@ -1,7 +1,5 @@
 """Advise against a saga where the fault-free run shows that something simpler would do."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from sagaproof._model.claim import Claim

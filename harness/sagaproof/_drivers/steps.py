@@ -1,16 +1,12 @@
 """Helpers for the coroutines that drive a saga. For a synchronous saga they never suspend."""
 
-from __future__ import annotations
-
 import inspect
 import sys
 from collections.abc import Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from sagaproof._drivers.protocol import Driver
 from sagaproof.errors import UsageError
-
-T = TypeVar("T")
 
 
 async def result_of(driver: Driver, value: Any) -> Any:
@@ -24,7 +20,7 @@ async def result_of(driver: Driver, value: Any) -> Any:
     raise _taken_for_synchronous()
 
 
-def finish_sync(steps: Coroutine[Any, Any, T]) -> T:
+def finish_sync[T](steps: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine that never suspends, without an event loop."""
     try:
         steps.send(None)

@@ -1,7 +1,5 @@
 """The driver for an agent's tool dispatcher, which receives the calls of a script one by one."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Any, Protocol

@@ -1,7 +1,5 @@
 """A saga that is a `with` block of the test, such as an upload that is completed when the block is left."""
 
-from __future__ import annotations
-
 import contextlib
 import inspect
 from collections.abc import Callable

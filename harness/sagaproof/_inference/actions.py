@@ -1,7 +1,5 @@
 """Find the actions of a test: its calls into the application that make writes."""
 
-from __future__ import annotations
-
 import inspect
 import sys
 from collections.abc import Collection, Iterable, Sequence
@@ -70,7 +68,7 @@ def find_actions(
     if watcher.has_random_data and any(isinstance(action.entry, Route) for action in actions):
         others = _actions_of(_watch(test, functions, is_seeded=False).external_writes, loaded)
         if len(others) == len(actions):
-            actions = list(map(_with_parameters, actions, others))
+            actions = list(map(_with_parameters, actions, others, strict=False))
     return [replace(action, may_commit=watcher.has_committed) for action in _labelled(actions)]
 
 

@@ -1,7 +1,5 @@
 """Apply the rules to a recording, and put their verdicts into a campaign."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

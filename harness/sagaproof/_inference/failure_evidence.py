@@ -1,7 +1,5 @@
 """The pytest plugin that gathers what a suite shows about failures, and keeps it for replays and `init`."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

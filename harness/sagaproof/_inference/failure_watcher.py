@@ -1,7 +1,5 @@
 """Note how the project's functions fail in an ordinary test: for real, and as mocks."""
 
-from __future__ import annotations
-
 import dis
 import inspect
 import logging

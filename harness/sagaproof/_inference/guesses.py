@@ -1,7 +1,5 @@
 """Guessed declarations. They can be written as source code, or be used as they are."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """The arguments of `explore` for an ordinary test, and the guesses among them on which a problem rests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import filterfalse
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Guess from recorded runs how a saga reports failure."""
 
-from __future__ import annotations
-
 import inspect
 import json
 import re
@@ -77,7 +75,7 @@ def snapshot_of_result(result: Any) -> dict[str, str]:
     if type(body) is bytes:
         try:
             view["body"] = json.loads(body)
-        except (ValueError, RecursionError):  # a page may have a new token each time, but of the same length
+        except ValueError, RecursionError:  # a page may have a new token each time, but of the same length
             view |= {"body": body, "length": len(body)}
     return snapshot({"result": view})
 

@@ -1,7 +1,5 @@
 """Trace what the application does after a failure, apart from its calls: lines, exceptions and output."""
 
-from __future__ import annotations
-
 import builtins
 import dis
 import inspect
@@ -15,7 +13,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from itertools import islice
 from types import CodeType, FrameType, TracebackType
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from sagaproof._inference.snapshots import text_of
 from sagaproof._intercept.function_calls import calling_frame
@@ -28,7 +26,7 @@ from sagaproof._sandbox.patching import Patches
 from sagaproof._sandbox.thread_pools import Job
 from sagaproof._wire.normalize import is_mock
 
-Place: TypeAlias = tuple[str, int]
+type Place = tuple[str, int]
 
 _ENDS_OF_ITERATION: Final = (StopIteration, StopAsyncIteration, GeneratorExit)
 _BUGS: Final = frozenset({AttributeError, IndexError, KeyError, NameError, TypeError, UnboundLocalError})

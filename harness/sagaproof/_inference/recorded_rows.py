@@ -3,8 +3,6 @@
 A row depends only on its own run and the fault-free one, so that its replay shows the same.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

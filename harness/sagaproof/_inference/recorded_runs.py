@@ -1,7 +1,5 @@
 """Run a saga without declarations, and keep what the guesses need beside each history."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext, suppress
 from functools import partial

@@ -1,11 +1,9 @@
 """Choose the runs that show how an action of an ordinary test handles failures."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from http import HTTPStatus
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from sagaproof._checks.rules.scope import COMPARED_FAULTS
 from sagaproof._checks.rules.trial import Kind
@@ -36,8 +34,6 @@ from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._sandbox import real_time
 from sagaproof._words import meaning_of_error
 from sagaproof.errors import SagaproofError, UsageError
-
-T = TypeVar("T")
 
 _VARIANTS: Final = {OUTAGE: ERROR_PAGE, LOST: REFUSED, "timeout": REFUSED}
 """For a fault, the one that only a handler of it can tell apart."""
@@ -129,7 +125,7 @@ class Recorder:
             return self._record_with(inject, with_database=False)
         try:
             return self._record_with(inject, with_database=True)
-        except (OutOfTime, OnlyReads, TestsFailure):
+        except OutOfTime, OnlyReads, TestsFailure:
             raise
         except SagaproofError as error:
             return self._record_with(inject, with_database=False)._replace(database_error=error.what)
@@ -322,12 +318,12 @@ def _is_local(call: RecordedRequest) -> bool:
     return origin is not None and not call.is_write and is_local_method(origin)
 
 
-def _ends(items: Sequence[T]) -> list[T]:
+def _ends[T](items: Sequence[T]) -> list[T]:
     """Return the first two calls of a loop and its last."""
     return [*items[:2], *items[2:][-1:]]
 
 
-def _middle(items: Sequence[T]) -> Sequence[T]:
+def _middle[T](items: Sequence[T]) -> Sequence[T]:
     return items[2:-1]
 
 

@@ -1,7 +1,5 @@
 """The recorded runs of an ordinary test, from which its declarations are guessed."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from functools import cached_property

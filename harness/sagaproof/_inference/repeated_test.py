@@ -1,7 +1,5 @@
 """Repeat an ordinary test: each time counted, contained and within a time limit."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

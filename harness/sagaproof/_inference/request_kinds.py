@@ -1,7 +1,5 @@
 """Work out what a request does: from its response and its data first, and only then from its name."""
 
-from __future__ import annotations
-
 from sagaproof._checks.rules.trial import Kind
 from sagaproof._inference.recording import RecordedRequest
 from sagaproof._inference.snapshots import snapshot

@@ -1,7 +1,5 @@
 """Guess the declarations of services from recorded runs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from typing import Final

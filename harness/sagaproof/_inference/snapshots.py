@@ -1,7 +1,5 @@
 """Copy the plain data out of a result or an argument, to compare runs. None of the user's code is run."""
 
-from __future__ import annotations
-
 import inspect
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
@@ -9,13 +7,13 @@ from contextlib import suppress
 from enum import Enum
 from itertools import islice
 from types import MemberDescriptorType, ModuleType, SimpleNamespace
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 from uuid import UUID
 
 from sagaproof._intercept.mocks.origins import is_installed
 from sagaproof._wire.normalize import is_mock
 
-Snapshot: TypeAlias = Mapping[str, str]
+type Snapshot = Mapping[str, str]
 """The text of each value, by its dotted path."""
 
 _VALUES_MAX: Final = 1000

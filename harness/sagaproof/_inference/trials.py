@@ -1,7 +1,5 @@
 """Turn a recording into the evidence that the rules read."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

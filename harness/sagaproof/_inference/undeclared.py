@@ -1,7 +1,5 @@
 """Intercept a saga without declarations. Each write is declared when it is first seen, with no undo."""
 
-from __future__ import annotations
-
 import getpass
 import re
 import sys

@@ -1,7 +1,5 @@
 """Guess the compensation of a write: from the calls that follow it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Watch a test without changing its requests, and attribute each external write to the code that made it."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import os

@@ -1,7 +1,5 @@
 """The state that belongs to one saga under test, as opposed to the world that it calls."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The calls of one attempt of an activity, which a workflow engine runs apart from the saga."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Final

@@ -1,7 +1,5 @@
 """Apply a call as its fault says: never, once, twice, partly or later."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Any, Final, NamedTuple
 

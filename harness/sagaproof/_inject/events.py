@@ -6,8 +6,6 @@ With a database, an event waits for open transactions to end, and for an asynchr
 Handlers belong to a process: events that are sent after a crash go to the handlers of the next one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import inspect

@@ -6,8 +6,6 @@ applies it to the world and returns a `Reply`, and `reply` or `reply_async` logs
 one, so that parallel calls overlap as they would in production.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import traceback

@@ -1,7 +1,5 @@
 """Find the planned fault for each call, write or event, and check that it can be injected there."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable
 from math import inf
 

@@ -1,7 +1,5 @@
 """The interface of a run whose script and plan are decided while it is in progress."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple, Protocol
 

@@ -1,7 +1,5 @@
 """Group attempts into logical calls, and find the effect that each call is meant to undo."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections import Counter

@@ -4,8 +4,6 @@ A simulated crash is an exception, so code of the dead process keeps running: `f
 tasks, background threads. Every call that such code makes raises `ProcessDied` again.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Collection, Hashable
 from contextvars import ContextVar

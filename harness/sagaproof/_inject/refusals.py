@@ -1,7 +1,5 @@
 """Tell from an exception of the user's mock or fake whether it has refused a call."""
 
-from __future__ import annotations
-
 import sys
 import traceback
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The values that pass between an interceptor and the gate."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple, Protocol
 

@@ -1,7 +1,5 @@
 """Build the reply that a caller receives under a fault."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from email.utils import format_datetime

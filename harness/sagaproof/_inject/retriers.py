@@ -1,7 +1,5 @@
 """Find out who repeated a request: the deepest function that was running during both attempts."""
 
-from __future__ import annotations
-
 import sys
 from enum import Enum, auto
 from functools import lru_cache

@@ -6,8 +6,6 @@ are choices, whose points are `saga-N.step.M`; the attempt counts how often the 
 step.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Awaitable, Callable, Sequence

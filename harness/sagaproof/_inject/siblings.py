@@ -1,7 +1,5 @@
 """Find the earlier calls of a run with which a call is concurrent."""
 
-from __future__ import annotations
-
 from sagaproof._model.point import Point
 from sagaproof._sandbox.strands import Moment, now
 

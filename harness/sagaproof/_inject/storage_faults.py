@@ -1,7 +1,5 @@
 """Faults in the saga's own durable stores: refused writes, and lost, torn or corrupted records."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from dataclasses import dataclass

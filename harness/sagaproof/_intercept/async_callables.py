@@ -1,7 +1,5 @@
 """Tell asynchronous callables from synchronous ones."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable
 from types import BuiltinFunctionType, FunctionType, MethodType

@@ -1,19 +1,15 @@
 """Keep sagaproof's own errors from the code under test, which would take them for failures of a service."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from sagaproof._inject.gate import Gate
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._world.own_errors import internal_error, is_own_bug
 from sagaproof.errors import InternalError
-
-Function = TypeVar("Function", bound=Callable[..., Any])
 
 _running: Final[list[Gate]] = []
 
@@ -32,7 +28,7 @@ def stopping_at_own_errors(gate: Gate) -> Iterator[None]:
         _running.remove(gate)
 
 
-def guarded(function: Function) -> Function:
+def guarded[Function: Callable[..., Any]](function: Function) -> Function:
     """Decorate a function through which the user's code enters sagaproof."""
 
     def call(*args: Any, **kwargs: Any) -> Any:

@@ -1,7 +1,5 @@
 """The `Store` implementations of `sagaproof.stores`: a file, a SQLite database, a dict and a list."""
 
-from __future__ import annotations
-
 import copy
 import errno
 import sqlite3

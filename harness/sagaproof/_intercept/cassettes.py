@@ -1,7 +1,5 @@
 """Play a forwarded request from the vcr.py cassette that is open, if there is one."""
 
-from __future__ import annotations
-
 import copy
 import http.client
 import sys

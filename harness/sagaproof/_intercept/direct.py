@@ -1,7 +1,5 @@
 """`world.direct`: call the operations of a system without HTTP."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Connect intercepted requests to the systems of a world, through the gate."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager

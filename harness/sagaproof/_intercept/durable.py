@@ -1,7 +1,5 @@
 """`world.durable`: intercept writes to a store that survives a crash."""
 
-from __future__ import annotations
-
 import functools
 import re
 from collections.abc import Callable, Mapping

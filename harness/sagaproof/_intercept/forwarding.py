@@ -1,7 +1,5 @@
 """Forward a request to the user's mock or loopback server, and nowhere else."""
 
-from __future__ import annotations
-
 import http.client
 import inspect
 import io
@@ -11,7 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from contextvars import ContextVar
 from functools import cache
-from typing import Any, Final, NoReturn, TypeAlias
+from typing import Any, Final, NoReturn
 
 from sagaproof._intercept.cassettes import played
 from sagaproof._intercept.socket_addresses import is_loopback
@@ -23,7 +21,7 @@ from sagaproof._wire.http1 import message_bytes, received
 from sagaproof._wire.messages import Failure, Request, Response, Target, Truncated
 from sagaproof._wire.observed import NotMocked
 
-Send: TypeAlias = Callable[[Request], Response | Failure]
+type Send = Callable[[Request], Response | Failure]
 
 _UNMOCKED_TYPES: Final = frozenset(
     {"AllMockedAssertionError", "NoMockAddress", "StopIteration", "StopAsyncIteration"}
@@ -149,7 +147,7 @@ def send_over_socket(request: Request) -> Response | Failure:
             )
     except ConnectionRefusedError:
         return Failure.REFUSED
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return Failure.RESET
 
 

@@ -1,7 +1,5 @@
 """A call of a mock or of an observed method, and its conversion to a request and back."""
 
-from __future__ import annotations
-
 import dis
 import inspect
 import sys
@@ -98,7 +96,7 @@ class FunctionCall(NamedTuple):
             return {"args": self.args, **self.kwargs}
         try:
             signature = inspect.signature(function)
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             return {"args": self.args, **self.kwargs}
         # A mock of a method gets the instance only if it was made with `autospec`.
         takes_self = next(iter(signature.parameters), "") in {"self", "cls"}

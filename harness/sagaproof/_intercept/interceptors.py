@@ -1,7 +1,5 @@
 """Install an interceptor for each client library that the code under test imports."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """Mail as an observed service: one call, `smtp.send`, for each message, whichever client sends it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from email.utils import parseaddr
 from typing import Any, Final

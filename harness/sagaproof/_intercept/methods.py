@@ -1,7 +1,5 @@
 """Intercept the methods of an observed object, class or module."""
 
-from __future__ import annotations
-
 import inspect
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping

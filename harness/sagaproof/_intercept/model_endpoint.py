@@ -1,7 +1,5 @@
 """The model that an agent reaches over HTTP while it runs. Its requests are no calls to a system."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final, Protocol

@@ -5,8 +5,6 @@ request that is sent to a proxy. What it does not see: code that opens sockets w
 (native clients, uvloop), and child processes.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 import ssl
@@ -219,7 +217,7 @@ def _judge_proxied(connection: object, data: Any) -> None:
     """Judge a request to a proxy by its destination. A proxy on loopback would forward it anywhere."""
     try:
         _active[-1].watch(proxied_target(data))
-    except (OSError, LeakError):
+    except OSError, LeakError:
         # httpx ignores a failure to send, and would then wait for the response.
         if isinstance(connection, socket.socket):
             with suppress(OSError):

@@ -1,7 +1,5 @@
 """Find the object that a name such as `cloud` or `shop.billing.client` stands for, and the name of a mock."""
 
-from __future__ import annotations
-
 import inspect
 import pkgutil
 import sys

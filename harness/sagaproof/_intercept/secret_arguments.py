@@ -1,7 +1,5 @@
 """Find the credentials among the positional arguments of a call, for which a Mock has no names."""
 
-from __future__ import annotations
-
 import ast
 import linecache
 import re
@@ -51,7 +49,7 @@ def _secret_positions(code: CodeType, offset: int, count: int) -> tuple[int, ...
     # For a chain of methods over several lines, the position starts at the name of the last one.
     try:
         call = ast.parse(f"({source}\n)", mode="eval").body
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return ()
     if not isinstance(call, ast.Call) or len(call.args) > count:
         return ()

@@ -1,7 +1,5 @@
 """Read the address in a socket's audit event or in a request to a proxy, and tell whether it is local."""
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Callable, Mapping
@@ -9,9 +7,9 @@ from contextlib import suppress
 from functools import cache
 from ipaddress import IPv6Address, ip_address
 from pathlib import Path
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
-Args: TypeAlias = tuple[Any, ...]
+type Args = tuple[Any, ...]
 
 _TO_HTTP_PROXY: Final = re.compile(
     rb"(?:CONNECT |[A-Z]+ https?://(?:[^/@ ]*@)?)(?:\[([^] ]+)\]|([^/?: ]+))(?::(\d+))?\S* HTTP/1"

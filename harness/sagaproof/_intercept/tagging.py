@@ -1,13 +1,7 @@
 """Record in an exception which call of the history raised it."""
 
-from __future__ import annotations
-
-from typing import TypeVar
-
 from sagaproof._model.claim import CALL_HEADER
 from sagaproof._wire.messages import Response
-
-E = TypeVar("E", bound=BaseException)
 
 
 def tags_of(response: Response) -> dict[str, str]:
@@ -15,7 +9,7 @@ def tags_of(response: Response) -> dict[str, str]:
     return {name: value for name, value in response.headers if name == CALL_HEADER and response.status >= 400}
 
 
-def tagged(error: E, call: int | None) -> E:
+def tagged[E: BaseException](error: E, call: int | None) -> E:
     """Link an exception to the call whose failure it is."""
     error.sagaproof_call = call  # type: ignore[attr-defined]
     return error

@@ -1,7 +1,5 @@
 """`world.tool`: intercept calls of the user's functions, and record each success as an effect."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 from collections import OrderedDict, deque

@@ -1,7 +1,5 @@
 """Let concurrent calls to observed services overlap, as far as the history stays the same in every run."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable

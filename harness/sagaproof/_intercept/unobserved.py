@@ -1,7 +1,5 @@
 """Keep the calls of a saga that no declaration covers, under the names that would declare them."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Hashable, Sequence
 from contextlib import suppress

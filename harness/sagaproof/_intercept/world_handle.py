@@ -1,7 +1,5 @@
 """The `world` object that a test receives. One instance serves all runs of a campaign."""
 
-from __future__ import annotations
-
 import tempfile
 import zlib
 from collections.abc import Callable, Mapping

@@ -4,8 +4,6 @@ The candidates are tried alone first. A tool for which none works is then tried 
 their arguments and results, as `cancel_order` needs the id that `create_order` returned.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import count, islice

@@ -4,8 +4,6 @@ They come from the user, the known scripts, the values that exist in the world a
 unknown id and boundary amounts.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import cycle, islice

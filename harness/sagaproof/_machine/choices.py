@@ -4,8 +4,6 @@ Everything is drawn as plain data, so that the steps that Hypothesis prints can 
 starts with its simplest element, towards which Hypothesis shrinks.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress

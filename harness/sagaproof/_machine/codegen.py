@@ -1,7 +1,5 @@
 """Render a script and a plan as a runnable test, with the imports that its arguments need."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -3,17 +3,15 @@
 An entry that is neither a call nor known to contain no call of the agent's own tools is rejected.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from sagaproof._input import parse_json
 from sagaproof._model.script import Answer, ToolCall
 from sagaproof.errors import UsageError
 
-Turn: TypeAlias = ToolCall | tuple[ToolCall, ...]
+type Turn = ToolCall | tuple[ToolCall, ...]
 
 _TOOL: Final = ("tool", "name", "function")
 _ARGS: Final = ("args", "arguments", "input", "tool_input", "parameters")

@@ -5,8 +5,6 @@ arguments are searched for with which the write tools have an effect. Calls that
 `learning/`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Report a hint of an MCP tool against which only a guess about a request speaks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from sagaproof._checks.analysis.tool_hints import contradictions

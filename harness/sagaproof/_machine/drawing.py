@@ -11,12 +11,10 @@ faults, so `independent_examples` turns that off.
 Neither change affects a verdict, so each is skipped for a release of Hypothesis that it does not fit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from importlib import import_module
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from hypothesis import control, currently_in_test_context, stateful
 from hypothesis import strategies as st
@@ -24,9 +22,6 @@ from hypothesis.stateful import RuleBasedStateMachine
 
 from sagaproof._sandbox.patching import require
 from sagaproof.errors import InternalError
-
-T = TypeVar("T")
-F = TypeVar("F", bound=Callable[..., Any])
 
 _USER_WEIGHT: Final = 6
 _WEIGHTED_SHARE: Final = 0.999
@@ -45,12 +40,12 @@ class Draw:
     def __init__(self, data: Any) -> None:
         self._data = data
 
-    def one_of(self, values: Sequence[T]) -> T:
+    def one_of[T](self, values: Sequence[T]) -> T:
         """Draw one of these values. Hypothesis shrinks towards the first."""
         index: int = self._data.draw_integer(0, len(values) - 1) if len(values) > 1 else 0
         return values[index]
 
-    def weighted(self, weights: Mapping[T, float]) -> T:
+    def weighted[T](self, weights: Mapping[T, float]) -> T:
         """Draw one of the keys in proportion to its weight. Rarely, it is one of weight 0."""
         if not 1 < len(weights) <= _WEIGHTS_MAX:
             return self.one_of(list(weights))
@@ -59,7 +54,7 @@ class Draw:
         index: int = self._data.draw_integer(0, len(weights) - 1, weights=shares)
         return list(weights)[index]
 
-    def value(self, strategy: st.SearchStrategy[T]) -> T:
+    def value[T](self, strategy: st.SearchStrategy[T]) -> T:
         """Draw from a strategy."""
         value: T = self._data.draw(strategy)
         return value
@@ -89,7 +84,9 @@ class _Weight(NamedTuple):
     line: int
 
 
-def weight(most: int, now: Callable[[Any], object], *, optional: bool = False) -> Callable[[F], F]:
+def weight[F: Callable[..., Any]](
+    most: int, now: Callable[[Any], object], *, optional: bool = False
+) -> Callable[[F], F]:
     """Give a rule its weight. `now(machine)` returns whether it applies, or its share of `most` as a float.
 
     An `optional` rule is enabled in a third of the examples.
@@ -144,7 +141,7 @@ def select_rules_by_weight(machine: RuleBasedStateMachine, on_step: Callable[[st
         return True
     try:
         machine._rules_strategy = _weighted_rules(machine, on_step)  # type: ignore[assignment]  # noqa: SLF001
-    except (InternalError, AttributeError, TypeError):
+    except InternalError, AttributeError, TypeError:
         return False
     return True
 

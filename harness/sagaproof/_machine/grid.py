@@ -3,8 +3,6 @@
 A run with a fault may reveal further targets, such as a retry or a compensation, and so open more cells.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing
 from math import inf

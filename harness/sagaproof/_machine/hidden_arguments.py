@@ -1,7 +1,5 @@
 """Replace the credentials among the arguments of a script, before it is written as a test."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Mapping

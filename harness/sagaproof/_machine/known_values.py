@@ -1,7 +1,5 @@
 """Collect the values that exist in a world, and find those that suit an argument by their names."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from datetime import date

@@ -5,8 +5,6 @@ so far. Each armed fault enters the plan at the point where it is injected. The 
 therefore replay the run, and the same checks judge it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, Final, NamedTuple

@@ -4,8 +4,6 @@ Only the runs that `take` hands out close a cell. A generated example can show a
 that it happens to have count for nothing, so that what is tried does not depend on the seed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from itertools import groupby
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Vary the last call of a script in the arguments that may send its tool down another path."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import chain, islice

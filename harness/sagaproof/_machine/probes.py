@@ -1,7 +1,5 @@
 """Make tool calls in fault-free runs that are not judged, in order to learn how the agent works."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

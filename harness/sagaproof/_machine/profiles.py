@@ -1,7 +1,5 @@
 """Example budgets for each Hypothesis profile, and the switch that runs saved examples only."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar

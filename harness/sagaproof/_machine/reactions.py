@@ -1,7 +1,5 @@
 """Vary what the model does after a turn in which a fault occurs: give up, go on, or call the tool again."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import NamedTuple
 

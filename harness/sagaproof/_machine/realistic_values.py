@@ -4,8 +4,6 @@ They are only variations. The most plausible value of an argument, which probes 
 examples shrink, does not depend on the version of Faker.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import TYPE_CHECKING, Final
 

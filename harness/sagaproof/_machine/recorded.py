@@ -1,7 +1,5 @@
 """Load a recorded agent run as a script, and generate variations of a script."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Refer to earlier responses by call id, so that steps of a script can be inserted and removed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Recognize a repetition that has changed nothing here, but may change something in the real service."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 

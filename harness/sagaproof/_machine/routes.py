@@ -1,7 +1,5 @@
 """The ways from one set of tools that a model is offered to another: handoffs, and stages of a pipeline."""
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Mapping
 from typing import Any, NamedTuple

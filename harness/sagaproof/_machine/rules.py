@@ -1,7 +1,5 @@
 """The state machine: its built-in rules act on a live run, and `teardown` judges that run."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Run and judge generated scripts, collect them into a campaign, and turn a problem into an exception."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container, Hashable, Iterable, Mapping, Sequence
 from contextlib import nullcontext

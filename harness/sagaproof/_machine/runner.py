@@ -5,8 +5,6 @@ the cheap runs come first: the table of tools, and each tool without faults. The
 at every point that they reach. Hypothesis generates further sequences, and the grid tries what those add.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Final
 from unittest import SkipTest

@@ -1,7 +1,5 @@
 """Read the JSON schema of a tool's argument, and generate values from it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final
@@ -94,7 +92,7 @@ class ArgumentSchema:
         validator = Validator(self._whole, registry=Registry(), format_checker=Validator.FORMAT_CHECKER)
         try:
             return bool(validator.is_valid(value))
-        except (Unresolvable, UnknownType, re.error):  # `generator` reports such a schema
+        except Unresolvable, UnknownType, re.error:  # `generator` reports such a schema
             return False
 
     def generator(self, tool: str, argument: str) -> tuple[SearchStrategy[Any], Any]:

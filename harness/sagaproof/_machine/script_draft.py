@@ -1,7 +1,5 @@
 """The script of a live run, which grows by one turn at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from itertools import count

@@ -4,8 +4,6 @@ These runs are the same for every seed, and their number is linear in the number
 points at which `grid.py` then injects faults.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 

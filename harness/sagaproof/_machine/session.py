@@ -1,7 +1,5 @@
 """The state that all examples of one machine share: their runs, their statistics and their failures."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final

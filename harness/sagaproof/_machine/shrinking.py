@@ -4,11 +4,9 @@ Dropping a step shifts the numbers of all later points. Faults are therefore bou
 same class in the run of the smaller script.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from typing import Final, TypeVar
+from typing import Final
 
 from sagaproof._machine.references import is_whole
 from sagaproof._machine.run_script import ScriptRun, ScriptRuns, classes_by_point
@@ -18,7 +16,6 @@ from sagaproof._model.script import AfterRestart, IfFailed, OtherWrite, Script, 
 
 _RUNS_MAX: Final = 3000
 
-T = TypeVar("T")
 
 Fails = Callable[[ScriptRun], bool]
 
@@ -208,5 +205,5 @@ def _simpler_turns(turn: Turn) -> Iterator[Turn]:
                     yield turn._replace(if_failed=tuple(calls_of(simpler)))
 
 
-def _without(items: tuple[T, ...], index: int) -> tuple[T, ...]:
+def _without[T](items: tuple[T, ...], index: int) -> tuple[T, ...]:
     return (*items[:index], *items[index + 1 :])

@@ -1,7 +1,5 @@
 """Count what the examples of a machine did, by rule, by tool and by kind of step."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

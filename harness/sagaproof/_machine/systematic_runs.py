@@ -1,7 +1,5 @@
 """Make the systematic runs of a machine: once for all levels, in workers if possible, and within a budget."""
 
-from __future__ import annotations
-
 import pickle
 from collections import OrderedDict
 from collections.abc import Generator, Sequence
@@ -78,7 +76,7 @@ class SystematicRuns:
         fault_free = self.fault_free(run.script)
         return self._keep(run, self._trials.run(run.script, run.plan, fault_free)) if run.plan else fault_free
 
-    def each_of(self, runs: Sequence[Run]) -> Generator[tuple[int, History], None, None]:
+    def each_of(self, runs: Sequence[Run]) -> Generator[tuple[int, History]]:
         """Yield the index and history of each run that the budget allows. Make no other run meanwhile."""
         made: set[int] = set()
         new = [number for number, run in enumerate(runs) if self._uses_workers and self._kept(run) is None]
@@ -93,7 +91,7 @@ class SystematicRuns:
             if number not in made and (history := self.of(run)) is not None:
                 yield number, history
 
-    def _in_workers(self, runs: Sequence[Run]) -> Generator[History | None, None, None]:
+    def _in_workers(self, runs: Sequence[Run]) -> Generator[History | None]:
         trials = self._trials
         if trials.runner.shares_database:
             self._stay_local("all runs share one database")

@@ -4,8 +4,6 @@ A row of the coverage grid is an operation, which several tools may call, each w
 `Target` is finer: it is one call of one tool, or the compensation of one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator
 from typing import Final, NamedTuple
 

@@ -3,8 +3,6 @@
 The model is the caller, and its repetition of the call is the second attempt.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """Decide whether a tool writes, and whether one of its calls had an effect, whatever text it returned."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import takewhile

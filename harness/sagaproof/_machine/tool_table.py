@@ -1,7 +1,5 @@
 """Fail each call of each write tool, and answer the same questions about every tool."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import chain

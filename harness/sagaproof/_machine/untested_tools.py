@@ -1,7 +1,5 @@
 """Name the tools that the examples of a machine did not test, with the reason and a remedy."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, Final
 

@@ -3,8 +3,6 @@
 They are discovered before anything is drawn and never change afterwards, so that an example replays.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The arguments with which probe runs saw a tool work, and which of them apply at a point of a run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 from typing import Any, NamedTuple

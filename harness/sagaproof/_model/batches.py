@@ -3,8 +3,6 @@
 Code that sends the refused entries again has the effect of the fault-free run, but in more calls.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple

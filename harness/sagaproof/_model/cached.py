@@ -1,14 +1,10 @@
 """A cached property for the views of a history."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar, overload
-
-T = TypeVar("T")
+from typing import Any, overload
 
 
-class cached(Generic[T]):  # noqa: N801  # reads as the decorator that it is
+class cached[T]:  # noqa: N801  # reads as the decorator that it is
     """`functools.cached_property` without the lock that it has before Python 3.12.
 
     A campaign reads some twenty views of each history, and no two threads share one.

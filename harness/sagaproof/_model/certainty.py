@@ -3,8 +3,6 @@
 An error is definite exactly where it is for the runtime (see docs/runtime/reference.md).
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final
 

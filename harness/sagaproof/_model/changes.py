@@ -4,8 +4,6 @@ Every system reports the rows that a call has written. Fakes and databases know 
 derives them from requests and earlier responses. Here they are split into fields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """The outcome that a saga reports at its end."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final, NamedTuple, Self
 

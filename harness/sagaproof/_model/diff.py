@@ -1,7 +1,5 @@
 """Compare the rows that a run touched at its start and at its end, field by field."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping
 from typing import Any, NamedTuple
 

@@ -1,10 +1,8 @@
 """Effects: the committed changes of a call, and the effect that they undo."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from decimal import Decimal
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from sagaproof._model.mentions import words_of
 from sagaproof._model.operation import EffectClass
@@ -12,7 +10,7 @@ from sagaproof._model.operation import EffectClass
 Record = Mapping[str, Any]
 """A row of JSON values by field name. Rows are replaced, never changed in place."""
 
-Amount: TypeAlias = int | Decimal
+type Amount = int | Decimal
 """A whole number of minor units, or in an observed service the number as it was sent."""
 
 

@@ -1,7 +1,5 @@
 """Read escalations: which effects they name, and which of them the saga closed again."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from sagaproof._model.effect import Effect

@@ -3,20 +3,18 @@
 `at` is the virtual time in seconds since the run began, and `call` is the number of a logical call.
 """
 
-from __future__ import annotations
-
 from decimal import Decimal
-from typing import Any, Final, Literal, NamedTuple, TypeAlias
+from typing import Any, Final, Literal, NamedTuple
 
 from sagaproof._model.changes import FieldChange
 from sagaproof._model.claim import Claim, Ending, ErrorLink
 from sagaproof._model.effect import Binding, Change, Effect, Record
 from sagaproof._model.point import Phase, Point
 
-Hint: TypeAlias = Literal["readOnlyHint", "idempotentHint", "destructiveHint"]
+type Hint = Literal["readOnlyHint", "idempotentHint", "destructiveHint"]
 """An annotation that makes a promise. The last one does so by being false."""
-RetriedBy: TypeAlias = Literal["", "sdk", "transport", "framework"]
-Shown: TypeAlias = int | float | Decimal | str | None
+type RetriedBy = Literal["", "sdk", "transport", "framework"]
+type Shown = int | float | Decimal | str | None
 """A value in the state of `state=`: a number, the text of anything else, or None if it is missing."""
 
 
@@ -441,10 +439,10 @@ class Logged(NamedTuple):
     site: str
 
 
-AtPoint: TypeAlias = Called | StoreWrite | Sent | Relayed
+AtPoint = Called | StoreWrite | Sent | Relayed
 """The events at which a fault can be injected."""
 
-Event: TypeAlias = (
+Event = (
     Called
     | Applied
     | Rejected

@@ -1,7 +1,5 @@
 """The definition of a fault: whether the effect is applied, and what the caller observes."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

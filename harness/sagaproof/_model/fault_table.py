@@ -1,7 +1,5 @@
 """The table of all faults, simplest first."""
 
-from __future__ import annotations
-
 import errno
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Dotted paths into arguments and responses, such as `data.id`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """A finding: one violated check, with the smallest plan that shows it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ that were not compensated, and `residue` has those of them that need attention. 
 `meaning` of their effects, because ids and timestamps differ between runs.
 """
 
-from __future__ import annotations
-
 import copy
 from collections import Counter
 from collections.abc import Hashable, Iterator, Mapping

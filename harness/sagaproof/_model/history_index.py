@@ -1,7 +1,5 @@
 """Group the events of a history into logical calls, attempts and effects, in one pass."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from sagaproof._model.effect import Binding, Effect

@@ -1,7 +1,5 @@
 """Histories of `world.together`: the plans of its serial orders, and the history of each single saga."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from itertools import permutations

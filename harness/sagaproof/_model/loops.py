@@ -4,8 +4,6 @@ The fault-free run shows the loop: the same lines make their calls several times
 the first of those lines does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator
 from typing import Final, NamedTuple
 
@@ -138,7 +136,7 @@ def _are_siblings(earlier: Call, later: Call) -> bool:
 def _sibling_in_same_round(fault_free: History, call: Call, loop: list[Call]) -> Call | None:
     """Return the `hold` of a `label` in `for order in orders: gather(hold(order), label(order))`."""
     same_line = [other for other in loop if place_of(other) == place_of(call)]
-    if place_of(call) == place_of(loop[0]) or all(map(_are_siblings, same_line, same_line[1:])):
+    if place_of(call) == place_of(loop[0]) or all(map(_are_siblings, same_line, same_line[1:], strict=False)):
         return None
     previous = predecessor(fault_free, call)
     siblings = (other for other in reversed(loop) if _are_siblings(other, call))

@@ -1,7 +1,5 @@
 """Mask the ids that a run created, since a fault changes which id an object gets."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Hashable, Mapping
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Match the effects of a run with those of the fault-free run, although their timestamps differ."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Sequence

@@ -1,7 +1,5 @@
 """Find out whether an escalation, as any JSON value, mentions a name."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 

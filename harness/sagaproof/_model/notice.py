@@ -3,22 +3,18 @@
 Code decides by the kind and the subject of a notice. Its text is for people, and may be reworded freely.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
-from typing import Final, Literal, NamedTuple, TypeAlias, get_args
+from typing import Final, Literal, NamedTuple, get_args
 
 from sagaproof._model.plan import Plan
 from sagaproof.errors import SagaproofError
 
-GapKind: TypeAlias = Literal[
+GapKind = Literal[
     "check", "sometimes", "undo", "uncompensated", "uncalled", "unused", "when", "idle", "expected"
 ]
 """Something that no run reached. Another shard may reach it, so only the whole campaign can decide."""
 
-NoticeKind: TypeAlias = Literal[
-    "note", "detail", "unchecked", "incomplete", "interrupted", "skipped", "error", GapKind
-]
+NoticeKind = Literal["note", "detail", "unchecked", "incomplete", "interrupted", "skipped", "error", GapKind]
 
 _GAP_KINDS: Final = frozenset(get_args(GapKind))
 

@@ -1,7 +1,5 @@
 """The declaration of an operation: its effect class, and what it undoes or restores."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from enum import IntEnum

@@ -1,7 +1,5 @@
 """Find the calls of one saga that go on side by side, in its tasks or in the jobs of a thread pool."""
 
-from __future__ import annotations
-
 from sagaproof._model.fault_table import HELD
 from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import mentions, words_of

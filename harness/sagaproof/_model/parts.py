@@ -1,7 +1,5 @@
 """Cut the history of one saga, or of one item of a loop, out of a whole run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 

@@ -7,8 +7,6 @@ quoting in a shell. Spaces around the separators and the order of the injections
 A plan may also hold choices, such as `saga-1.step.3=switch` and `request.end.1=redelivered`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from itertools import combinations

@@ -1,7 +1,5 @@
 """The places where a fault can be injected: points for replay, and point classes for coverage."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import NamedTuple
 

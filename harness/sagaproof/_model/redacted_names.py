@@ -4,8 +4,6 @@ Runs and settings use the real name. The shown one ends with a digest of it, so 
 or a setting may have either.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Iterable, Mapping

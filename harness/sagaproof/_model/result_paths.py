@@ -4,8 +4,6 @@ A path has its parts separated by dots: a key, an index, or `#N` for the Nth id 
 id is a word with a digit in it. A final `int` converts such an id to a number.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from itertools import islice
@@ -37,7 +35,7 @@ def value_at(result: Any, path: str) -> Any:
     """Return the value at a path. Raises `LookupError` if there is none."""
     try:
         return result[path]
-    except (LookupError, TypeError):
+    except LookupError, TypeError:
         pass
     value = result
     try:

@@ -1,9 +1,6 @@
 """Reversals that leave rows behind: balanced entries, deleted resources and withdrawn escalations."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
-from typing import TypeAlias
 
 from sagaproof._model.changes import is_gone
 from sagaproof._model.effect import Amount, Effect, Record
@@ -43,7 +40,7 @@ def _is_closed(info: TableInfo, row: Record | None) -> bool:
     return any(map(is_closed_status, (*states, *flags)))
 
 
-RowKey: TypeAlias = tuple[str, str, str]
+type RowKey = tuple[str, str, str]
 """A row by system, table and key."""
 
 

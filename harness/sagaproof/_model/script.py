@@ -1,11 +1,9 @@
 """A script lists the tool calls of an agent. Scripts vary independently of faults."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 PROMPT = "Carry out the task."
 """The message with which each conversation of an agent begins."""
@@ -60,7 +58,7 @@ class OtherWrite(NamedTuple):
     args: Mapping[str, Any]
 
 
-Turn: TypeAlias = ToolCall | tuple[ToolCall, ...] | Wait | OtherWrite
+type Turn = ToolCall | tuple[ToolCall, ...] | Wait | OtherWrite
 """One element of a script: a call, parallel calls, a wait or another client's write."""
 
 

@@ -4,8 +4,6 @@ Each path is judged by itself. A number is a counter, in which every step has a 
 what its compensations took back. Any other value belongs to its last writer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from enum import Enum, auto
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """Make the arguments and results of the user's tools comparable between runs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final

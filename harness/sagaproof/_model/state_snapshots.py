@@ -3,8 +3,6 @@
 A snapshot is a tree of dicts, so that Python itself compares the parts that have not changed.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import json
 from collections import Counter, defaultdict, deque

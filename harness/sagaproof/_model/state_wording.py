@@ -1,7 +1,5 @@
 """Word the changes of the state that a test shows."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from typing import Final

@@ -1,7 +1,5 @@
 """The exceptions, log records and alerts of a run, in a form that can be compared with another run's."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from typing import Final

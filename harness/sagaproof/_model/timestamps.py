@@ -5,8 +5,6 @@ only if the clock has moved far enough to explain their difference, so two diffe
 different.
 """
 
-from __future__ import annotations
-
 import datetime as dt
 import math
 import re

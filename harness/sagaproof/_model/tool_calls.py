@@ -1,9 +1,7 @@
 """Interpret the calls of tools: which one made a call to a system, and whether it has a key."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from sagaproof._model.event import (
     Applied,
@@ -28,9 +26,6 @@ class _Request(Protocol):
     def call_id(self) -> str: ...
 
 
-R = TypeVar("R", bound=_Request)
-
-
 def has_key(args: Mapping[str, Any]) -> bool:
     """Return whether an argument, or a field of one, is named like an idempotency key and has a value."""
     return any(
@@ -39,7 +34,7 @@ def has_key(args: Mapping[str, Any]) -> bool:
     )
 
 
-def possible_makers(pending: Sequence[R], key: str | None, tool: str) -> Sequence[R]:
+def possible_makers[R: _Request](pending: Sequence[R], key: str | None, tool: str) -> Sequence[R]:
     """Narrow the pending tool calls down to those that may have made an attempt, by its key or `tool`."""
     if len(pending) < 2:
         return pending

@@ -1,7 +1,5 @@
 """Relate the rows that differ at the end of a run to the effects that changed them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from sagaproof._model.diff import Difference, changed_fields

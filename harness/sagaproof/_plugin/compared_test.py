@@ -1,7 +1,5 @@
 """Apply the rules of the audit to a test with `compare_runs=True`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import pytest

@@ -1,7 +1,5 @@
 """Show the first problem of a test while it runs, and remember its failing plans for the next session."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable
 from contextlib import suppress

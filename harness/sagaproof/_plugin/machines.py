@@ -1,7 +1,5 @@
 """Report `AgentMachine` results in pytest: failures, the summary, machines.json and `--saga-keep`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Read the options of a pytest session, and select the tests in which a plan is replayed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any

@@ -3,8 +3,6 @@
 Existing code is left unchanged, unless a test is replaced by name.
 """
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterable, Iterator
 from itertools import count

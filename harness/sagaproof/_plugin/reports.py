@@ -1,7 +1,5 @@
 """Collect the results of explored tests, write the report of the session, and format the terminal summary."""
 
-from __future__ import annotations
-
 import shutil
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence

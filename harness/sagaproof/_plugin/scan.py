@@ -1,7 +1,5 @@
 """`pytest --saga-scan`: list the tests that make several external writes."""
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter
 from collections.abc import Callable, Generator, Iterator, Sequence

@@ -1,7 +1,5 @@
 """The pytest hooks that provide the `world` fixture and run a campaign in place of each explored test."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager

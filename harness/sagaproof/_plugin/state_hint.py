@@ -1,7 +1,5 @@
 """Tell the author of a passing test that nothing has verified its compensations."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final

@@ -1,10 +1,8 @@
 """Say in at most three sentences how to fix a mistake, with what the service concerned offers."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 from sagaproof._checks.fate.record import Repeat
 from sagaproof._checks.fate.window import takes_key
@@ -15,7 +13,7 @@ from sagaproof._problems.cause import Cause, Conduct, Order
 from sagaproof._problems.haste import HASTE_ADVICE
 from sagaproof._problems.temporal_advice import temporal_advice
 
-Operations: TypeAlias = Mapping[str, Operation]
+type Operations = Mapping[str, Operation]
 
 OPERATIONS: Final = "{operations}"
 """The placeholder for the operations to which a fix applies, so that equal fixes can be joined."""

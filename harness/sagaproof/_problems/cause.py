@@ -1,7 +1,5 @@
 """A mistake at one place, with what its fix and its severity depend on."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from enum import Enum, auto

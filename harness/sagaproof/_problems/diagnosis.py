@@ -5,8 +5,6 @@ cause that the detectors find. A verdict about an effect carries its fate, which
 mistake; the detectors here cover what no single effect shows. A check of conduct shows a mistake of its own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 

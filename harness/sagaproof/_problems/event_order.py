@@ -1,7 +1,5 @@
 """Explain wrong rows by an event that was lost, or handled twice or out of order."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """The table that maps the fate of an effect to the problem that it reveals."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Final, NamedTuple
 

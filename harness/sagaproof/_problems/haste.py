@@ -1,7 +1,5 @@
 """Recognize a rollback that does not wait for concurrent calls, which needs a fix of its own."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import Final
 

@@ -10,8 +10,6 @@ what is true without its own circumstances: a charge that stays after a timeout 
 `missing-compensation`, because the same code may compensate every charge that it knows of.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Recognize the responses that code misreads: those that look like a success, or cannot be parsed."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from sagaproof._checks.analysis.responses import POOR

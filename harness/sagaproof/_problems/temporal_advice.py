@@ -1,7 +1,5 @@
 """The fixes that are different in a Temporal workflow, where the engine retries, resumes and cancels."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

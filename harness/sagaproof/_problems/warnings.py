@@ -1,7 +1,5 @@
 """The meaning of each kind of warning, and what to do about it."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from sagaproof._checks.fate.policy import Kind

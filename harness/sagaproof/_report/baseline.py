@@ -1,7 +1,5 @@
 """Apply a baseline: known problems and findings, each accepted with a reason until an expiry date."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from datetime import date
 from difflib import get_close_matches

@@ -1,7 +1,5 @@
 """Read and write a baseline as TOML, keeping its comments."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Load the documentation of built-in checks and errors."""
 
-from __future__ import annotations
-
 import inspect
 import textwrap
 from functools import cache

@@ -1,7 +1,5 @@
 """Cut long values for a report. What is cut ends with a digest, so that different values still differ."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re
@@ -84,7 +82,7 @@ def _digest(value: object) -> str:
     if not isinstance(value, bytes):
         try:
             text = value if isinstance(value, str) else json.dumps(value)
-        except (TypeError, ValueError, RecursionError):  # `show` takes any value, but is much slower
+        except TypeError, ValueError, RecursionError:  # `show` takes any value, but is much slower
             text = show(value)
         value = text.encode(errors="backslashreplace")
     return hashlib.sha256(value).hexdigest()[:8]

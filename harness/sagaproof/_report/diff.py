@@ -1,7 +1,5 @@
 """Compare two reports by their problems, failure tables, findings and grid cells, and render the result."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Hashable, Iterable, Iterator, Mapping
 from itertools import product
 from typing import Final, Literal, NamedTuple

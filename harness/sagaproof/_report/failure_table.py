@@ -1,7 +1,5 @@
 """Build, merge and rank the rows of the failure table, and word their cells for every kind of report."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable
 from typing import Any, Final, NamedTuple
 

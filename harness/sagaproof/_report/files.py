@@ -1,7 +1,5 @@
 """Write report files atomically, and collect the partial reports of several processes."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from collections.abc import Callable, Iterable, Mapping

@@ -1,7 +1,5 @@
 """Classify findings as new or accepted, group them by run, and rank them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Format values, paths and repeated messages for display. Arbitrary user values never make it raise."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Evaluate coverage gates: a minimum share of covered cells, and required phases or fault families."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """Serialize a report as JSON, and parse it with a diagnosis of truncated, damaged or foreign files."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any, Final

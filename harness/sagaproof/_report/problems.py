@@ -1,7 +1,5 @@
 """Group the occurrences of mistakes into problems, and rank them by harm."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Sequence
 from math import inf
 

@@ -4,11 +4,9 @@ Histories are redacted before formatting, which truncates values and drops their
 redacted too, because checks and errors quote values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 from sagaproof._checks.fate.derive import share_fates
 from sagaproof._model.event import Applied, Called, Shift
@@ -24,8 +22,6 @@ from sagaproof._search.campaign import Campaign
 from sagaproof._validation import Model
 from sagaproof._wire.url_credentials import redact_urls, url_credentials
 from sagaproof.saga.redaction import REDACTED, is_secret, redact_data, redact_text, secrets_in
-
-Part = TypeVar("Part", bound=Model)
 
 _DEPTH_MAX: Final = 24
 _PROSE_MAX: Final = 20_000
@@ -217,14 +213,14 @@ class Redactor:
             *(self.data(self._cut(v)) if name in _USER_DATA else self._event(v) for name, v in fields)
         )
 
-    def scenario(self, part: Part) -> Part:
+    def scenario[Part: Model](self, part: Part) -> Part:
         """Return the report of a scenario with its free text and the names of its operations redacted."""
         part = self.part(part)
         if self._shown_names:  # they are also in identifiers, such as plans
             part = part.model_validate_json(self._renamed(part.model_dump_json()))
         return part
 
-    def part(self, part: Part) -> Part:
+    def part[Part: Model](self, part: Part) -> Part:
         """Return a part of a report with all of its free text redacted."""
         return part.model_copy(update={name: self._shown(v) for name, v in part if name not in _IDENTIFIERS})
 

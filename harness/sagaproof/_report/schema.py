@@ -1,7 +1,5 @@
 """The versioned, immutable data model of a report. Class docstrings are published in `report.schema.json`."""
 
-from __future__ import annotations
-
 from typing import Final, Literal
 
 from sagaproof._checks.mistakes import Severity

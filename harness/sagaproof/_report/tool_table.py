@@ -1,7 +1,5 @@
 """Word a machine's answers about its write tools, for every kind of report."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 
@@ -38,7 +36,7 @@ def tool_lines(tools: Sequence[ToolPart], *, verbose: bool) -> list[str]:
     ranked = sorted(tools, key=lambda tool: -_weaknesses(tool))
     rows = [TOOL_HEADINGS, *map(tool_cells, ranked if verbose else ranked[:_ROWS_MAX])]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    lines = ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+    lines = ["  ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in rows]
     if hidden := len(tools) - len(rows) + 1:
         lines.append(f"{plural(hidden, 'more tool')} with -v")
     return lines

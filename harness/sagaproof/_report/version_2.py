@@ -3,8 +3,6 @@
 The patterns here describe stored files. They stay as they are when today's messages are reworded.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """The bodies of responses without a document. Clients look for their data in many places, so it is in all."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 

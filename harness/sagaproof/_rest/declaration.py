@@ -1,12 +1,10 @@
 """`rest(...)`: the declaration of a fake for a JSON REST service."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from sagaproof._wire.declarations import Address, ObservedService, Route, Write, check_service, name_for
 from sagaproof.errors import UsageError
@@ -20,7 +18,7 @@ class RestRequest(NamedTuple):
     fields: Mapping[str, Any]
 
 
-Respond: TypeAlias = Callable[[RestRequest, Any], Any]
+type Respond = Callable[[RestRequest, Any], Any]
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,5 @@
 """Translate between HTTP and a REST fake."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 

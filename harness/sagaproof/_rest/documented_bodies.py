@@ -1,7 +1,5 @@
 """The bodies of responses with a document: where they have their objects, and which fields."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """The state of a REST fake: its objects, and what each kind of request does to them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The notes that say where a verdict rests on what a REST fake has guessed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from sagaproof._model.effect import Effect, Record

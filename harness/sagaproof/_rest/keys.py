@@ -1,7 +1,5 @@
 """Decide which idempotency key of a request a REST fake honours."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from sagaproof._model.field_paths import read_path

@@ -4,19 +4,17 @@ Lessons are plain data, because kept tests spell them out. So the meaning of an 
 No action overwrites what a response says about the state: a field that a request has set keeps its value.
 """
 
-from __future__ import annotations
-
 import json
 import zlib
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from copy import deepcopy
-from typing import Any, Final, Literal, NamedTuple, TypeAlias
+from typing import Any, Final, Literal, NamedTuple
 
 from sagaproof._rest.bodies import content_of, with_content
 from sagaproof._rest.objects import CREATED_AT, as_uuid, seeds
 
-Action: TypeAlias = Literal["add", "alias", "content", "convert", "replace", "uuid", "keep", "status", "find"]
-Path: TypeAlias = tuple[str, ...]
+Action = Literal["add", "alias", "content", "convert", "replace", "uuid", "keep", "status", "find"]
+type Path = tuple[str, ...]
 
 EACH: Final = "*"
 """The part of a path that stands for each item of a list."""

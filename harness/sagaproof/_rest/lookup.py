@@ -1,7 +1,5 @@
 """Find the dialect of a `rest()` service without importing it. Only a test that has one loads its modules."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, cast
 
 from sagaproof._rest.fake import RestFake

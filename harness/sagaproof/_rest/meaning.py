@@ -1,7 +1,5 @@
 """Decide what a request does. The user outranks the document, and the document outranks the conventions."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace

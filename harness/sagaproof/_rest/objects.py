@@ -1,7 +1,5 @@
 """The objects with which each collection starts, and the filters of a list."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache, lru_cache

@@ -1,7 +1,5 @@
 """Read from an OpenAPI 3 document which requests a service offers, and what they do."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Load an OpenAPI 3 document from a JSON or YAML file, within limits and without the network."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -44,7 +42,7 @@ def load(path: Path) -> tuple[Mapping[str, Any], Callable[[str], Any]]:
     def look_up(reference: str) -> Any:
         try:
             return resolver.lookup(reference).contents
-        except (Unresolvable, TypeError, ValueError):
+        except Unresolvable, TypeError, ValueError:
             return None
 
     return content, look_up

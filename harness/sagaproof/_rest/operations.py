@@ -1,7 +1,5 @@
 """Declare the operation of a request when it is first seen: its name, its effect class and what it undoes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import lru_cache

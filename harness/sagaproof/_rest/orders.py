@@ -1,7 +1,5 @@
 """A request as the REST fake carries it out."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum, auto
 from typing import Any, NamedTuple

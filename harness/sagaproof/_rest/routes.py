@@ -1,12 +1,10 @@
 """Work out from the method and the path of a request what it does, and to which object."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from enum import Enum, auto
 from functools import lru_cache
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 from urllib.parse import unquote
 
 from sagaproof._rest.objects import IDS_OF_NOTHING
@@ -85,7 +83,7 @@ def collection_of(segment: str) -> str:
     return "_".join([*first, singular(last)])
 
 
-Words: TypeAlias = tuple[str, ...]
+type Words = tuple[str, ...]
 
 
 @lru_cache(maxsize=4096)

@@ -1,13 +1,11 @@
 """Read the schemas of an OpenAPI document, and check single values against them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
-Schema: TypeAlias = Mapping[str, Any]
+type Schema = Mapping[str, Any]
 
 _DEPTH_MAX: Final = 10
 """References and the parts of `allOf` may form a cycle."""
@@ -127,7 +125,7 @@ def accepts(schema: Schema, value: object) -> bool:
     )
 
 
-Limits: TypeAlias = tuple[tuple[str, str | int | float], ...]
+type Limits = tuple[tuple[str, str | int | float], ...]
 """The keywords that restrict a text or a number, with their values."""
 
 
@@ -150,7 +148,7 @@ def is_within(limits: Limits, value: str | float) -> bool:
 
     try:
         return bool(Validator(dict(limits), format_checker=Validator.FORMAT_CHECKER).is_valid(value))
-    except (re.error, ArithmeticError):  # such as `\p{L}`, which Python lacks
+    except re.error, ArithmeticError:  # such as `\p{L}`, which Python lacks
         return True
 
 

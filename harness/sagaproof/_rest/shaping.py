@@ -1,7 +1,5 @@
 """Give a successful response of a REST fake its final form."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Find the step that a request to a REST fake compensates, from what the earlier steps have changed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 

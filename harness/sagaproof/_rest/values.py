@@ -1,7 +1,5 @@
 """Make up values that the schemas of a document allow."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from contextlib import suppress

@@ -4,8 +4,6 @@ An `Agent` does not execute calls. It yields them turn by turn, so that either s
 passes them to a dispatcher, and a framework asks for them through its model.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Apply the `OtherWrite` turns of a script."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -3,8 +3,6 @@
 Most sagas raise or log something after every rollback. Only what they add reports the failed compensation.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Hashable
 from contextlib import suppress

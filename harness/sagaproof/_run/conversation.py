@@ -4,8 +4,6 @@ The framework stays in control. Each time it calls the model, the agent receives
 arrived, and its next turn is the response.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Drive one process of a saga through its script, and report how it ended."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from collections.abc import Awaitable, Callable, Iterator

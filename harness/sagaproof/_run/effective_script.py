@@ -5,8 +5,6 @@ calls that left no effect are removed from its script. Parallel calls may take e
 that update one object are put into the order that they had.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Everything that a campaign sets up around its runs: interceptors, the sandbox and the journal."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """Record the errors and warnings of the user's code or about its exceptions, and what it prints."""
 
-from __future__ import annotations
-
 import logging
 import re
 import sys

@@ -6,8 +6,6 @@
 The assumed exception passes this handler by, so only a run with `CloudError` shows the rollback.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Mapping
 from typing import Final
 

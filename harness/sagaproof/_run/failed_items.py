@@ -4,8 +4,6 @@ If the last item fails, a job that skips it looks like a saga that gives up and 
 does a job that is cancelled halfway. A run with a fault in the first item tells them apart.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import suppress
 from typing import Final

@@ -1,7 +1,5 @@
 """Pass the tool calls of an agent to a dispatcher."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ call's number and lasting fault. In 0.3.0, a request to a REST fake was named by
 document says that it does something else. A plan has no version, so a kept test runs it in both senses.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

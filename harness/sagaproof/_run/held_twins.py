@@ -3,8 +3,6 @@
 What a saga rightly does may depend on which response comes first, as when it takes the faster of two quotes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from weakref import WeakKeyDictionary
 

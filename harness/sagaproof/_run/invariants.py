@@ -1,7 +1,5 @@
 """Evaluate the invariants of systems and of the user, and log those that are violated."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterable
 
@@ -39,7 +37,7 @@ def by_name(invariant: Invariant, fixtures: Fixtures) -> Invariant:
 def _takes_one_argument(invariant: Invariant) -> bool:
     try:
         signature = inspect.signature(invariant, follow_wrapped=False)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return True
     try:
         signature.bind(None)

@@ -1,7 +1,5 @@
 """Report the exceptions of late calls. Nobody waits for such a call, so its exception counts as a refusal."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from sagaproof._inject.delivery_faults import LateError

@@ -1,12 +1,10 @@
 """Read the records of `logging`, loguru and structlog in one form."""
 
-from __future__ import annotations
-
 import logging
 import sys
 from collections.abc import Callable, Mapping
 from types import ModuleType
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from sagaproof._intercept.function_calls import calling_frame
 from sagaproof._sandbox.call_sites import frames_of, is_foreign
@@ -32,7 +30,7 @@ class Entry(NamedTuple):
     logger: str = ""
 
 
-Emit: TypeAlias = Callable[[Entry | None, Callable[[], Any]], Any]
+type Emit = Callable[[Entry | None, Callable[[], Any]], Any]
 """Takes a record, or None for one of a lower level, and the call that passes it on to the user's handlers."""
 
 

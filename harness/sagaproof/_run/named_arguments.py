@@ -1,7 +1,5 @@
 """Find the arguments of a function whose parameters name the fixtures of its test."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
@@ -32,7 +30,7 @@ def required_names(function: Callable[..., Any]) -> tuple[str, ...]:
     """Return the parameters that have no default."""
     try:
         parameters = inspect.signature(function).parameters.values()
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return ()
     return tuple(
         one.name

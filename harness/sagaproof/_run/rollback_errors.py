@@ -4,8 +4,6 @@ A saga that catches this error and escalates leaves the same history as one that
 them apart, the run is repeated with a trace function that sees the exceptions.
 """
 
-from __future__ import annotations
-
 import dis
 import sys
 import threading

@@ -1,7 +1,5 @@
 """Run a script under a plan in a fresh world, and return the history."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial

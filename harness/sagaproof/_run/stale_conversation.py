@@ -1,7 +1,5 @@
 """The error for an agent that continues the conversation of an earlier run."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from sagaproof._model.event import Called

@@ -1,7 +1,5 @@
 """Read the state that a test shows with `state=` around each call, and log what has changed."""
 
-from __future__ import annotations
-
 import dis
 import threading
 from collections.abc import Callable, Iterator

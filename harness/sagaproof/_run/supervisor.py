@@ -1,7 +1,5 @@
 """Run the processes of one saga: start it, restart it after each crash, and wait until the world is quiet."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 from collections.abc import Callable, Coroutine, Sequence

@@ -1,7 +1,5 @@
 """`world.together`: start several sagas in the lanes of the scheduler, and record how each one ends."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ Connections are often older than the run, so calls are watched with a profile fu
 every run; one fault-free run of each script is watched.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import sqlite3

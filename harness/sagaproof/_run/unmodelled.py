@@ -1,7 +1,5 @@
 """Find the requests that a fake does not model, and which of an agent's tools made them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from sagaproof._model.claim import PARSE_ERRORS

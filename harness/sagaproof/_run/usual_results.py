@@ -1,7 +1,5 @@
 """Keep what the results of each tool say without a fault, so that the model can tell news from data."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from sagaproof._model.event import ToolRequested, ToolReturned

@@ -5,8 +5,6 @@ user's code expects to be released on return. Frames allow no weak references, a
 at once. So a frame carries its own record, in `f_trace`, which Python ignores unless a tracer is set.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from types import FrameType

@@ -1,7 +1,5 @@
 """The run in progress, and which threads belong to it."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from threading import get_ident

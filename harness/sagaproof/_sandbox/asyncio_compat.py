@@ -5,22 +5,19 @@ to tell. Where a function does not call `require`, `replace_select` has checked 
 """
 # ruff: noqa: SLF001
 
-from __future__ import annotations
-
 import asyncio
 import math
 import selectors
-import sys
 from asyncio.selector_events import BaseSelectorEventLoop
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any, TypeAlias
+from typing import Any
 
 from sagaproof._sandbox.patching import require
 from sagaproof.errors import UsageError
 
-Events: TypeAlias = list[tuple[selectors.SelectorKey, int]]
-Select: TypeAlias = Callable[[float | None], Events]
+type Events = list[tuple[selectors.SelectorKey, int]]
+type Select = Callable[[float | None], Events]
 
 
 def set_running_loop(loop: asyncio.AbstractEventLoop | None) -> None:
@@ -53,8 +50,7 @@ def running_loop() -> asyncio.AbstractEventLoop | None:
 
 def _set_current_task(loop: asyncio.AbstractEventLoop, task: asyncio.Task[Any] | None) -> None:
     # Python 3.11 keeps a current task for each loop, so there it is not in the way of another loop.
-    if sys.version_info >= (3, 12):
-        require(asyncio.tasks, "_swap_current_task")(loop, task)
+    require(asyncio.tasks, "_swap_current_task")(loop, task)
 
 
 def require_asyncio_loop(loop: object) -> None:

@@ -1,14 +1,12 @@
 """One audit hook for all listeners. CPython cannot remove a hook, so it is installed once and then idles."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from functools import cache
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
-Listener: TypeAlias = Callable[[str, tuple[Any, ...]], None]
+type Listener = Callable[[str, tuple[Any, ...]], None]
 
 _listeners: Final[dict[str, tuple[Listener, ...]]] = {}
 

@@ -1,7 +1,5 @@
 """Let the tasks that a saga leaves running finish, as they would in a server, before the run is judged."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any, Final

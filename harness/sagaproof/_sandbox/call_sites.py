@@ -1,7 +1,5 @@
 """Locate the user's code in a stack or a task: the site of a call, a hang or a wait."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import linecache

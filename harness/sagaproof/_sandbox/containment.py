@@ -4,8 +4,6 @@ Nobody wrote such a test for faults, so its error paths may be as real as those 
 accidents and is no sandbox: it sees what CPython audits, and the few functions that are wrapped here.
 """
 
-from __future__ import annotations
-
 import _thread
 import errno
 import multiprocessing.process

@@ -1,7 +1,5 @@
 """Measure how long threads and child processes ran and waited for a CPU, from kernel statistics."""
 
-from __future__ import annotations
-
 import os
 import sys
 import threading
@@ -152,7 +150,7 @@ def _numbers_in(path: str) -> list[int]:
     try:
         with FileIO(path) as file:
             return [int(word) for word in file.readall().split()]
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return []
 
 

@@ -1,7 +1,5 @@
 """Keep a Ctrl-C from being lost in code that catches `BaseException`."""
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections.abc import Callable, Iterator
@@ -41,7 +39,7 @@ class CtrlC:
         signal.signal(signal.SIGINT, handle)
         try:
             yield
-        except (KeyboardInterrupt, GeneratorExit):
+        except KeyboardInterrupt, GeneratorExit:
             self._is_pending = False
             raise
         finally:

@@ -1,7 +1,5 @@
 """Read from audit events which existing files an operation is about to change."""
 
-from __future__ import annotations
-
 import os
 import stat
 import sys
@@ -66,7 +64,7 @@ class UserFiles:
                 continue
             try:
                 mode = lstat(change.path).st_mode
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 if change.verb != REMOVE:
                     self._created.add(change.path)
                 continue

@@ -5,8 +5,6 @@ run: its moment differs between runs, and the object may be left from an earlier
 would also be entered twice, which `ast.parse` does not survive on early releases of Python 3.11.
 """
 
-from __future__ import annotations
-
 import gc
 import threading
 from collections.abc import Iterator

@@ -4,19 +4,15 @@ The gate and the runner are synchronous, but an async backend or saga must run o
 `bridged` runs synchronous code in a greenlet, from which `wait` suspends the calling task.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import types
 from collections.abc import Awaitable, Callable, Generator, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 from greenlet import getcurrent, greenlet
-
-T = TypeVar("T")
 
 
 class _Bridge(greenlet):
@@ -26,7 +22,7 @@ class _Bridge(greenlet):
 
 
 @types.coroutine
-def _drive(function: Callable[[], T]) -> Generator[Any, Any, T]:
+def _drive[T](function: Callable[[], T]) -> Generator[Any, Any, T]:
     child = _Bridge(function)
     child.gr_context = getcurrent().gr_context
     value = child.switch()
@@ -40,7 +36,7 @@ def _drive(function: Callable[[], T]) -> Generator[Any, Any, T]:
     return value  # type: ignore[no-any-return]
 
 
-async def bridged(function: Callable[[], T]) -> T:
+async def bridged[T](function: Callable[[], T]) -> T:
     """Call a synchronous function that may use `wait`."""
     return await _drive(function)
 
@@ -62,7 +58,7 @@ def on_suspension(callback: Callable[[Awaitable[Any]], None]) -> Iterator[None]:
         bridge.on_suspend = outer
 
 
-def wait(awaitable: Awaitable[T]) -> T:
+def wait[T](awaitable: Awaitable[T]) -> T:
     """Await from synchronous code: in the calling task below `bridged`, else in a new loop and thread."""
     bridge = getcurrent()
     parent = bridge.parent
@@ -85,5 +81,5 @@ def wait(awaitable: Awaitable[T]) -> T:
             resume, argument = steps.throw, error
 
 
-async def _result_of(awaitable: Awaitable[T]) -> T:
+async def _result_of[T](awaitable: Awaitable[T]) -> T:
     return await awaitable

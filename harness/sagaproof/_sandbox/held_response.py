@@ -3,8 +3,6 @@
 That takes next to no virtual time, so a saga that waits for the call notices nothing but the order.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Tell whether a thread is working, blocked, polling, or an idle worker of a pool."""
 
-from __future__ import annotations
-
 import queue
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The exceptions that stop the code under test, and ways to raise them in code that resists."""
 
-from __future__ import annotations
-
 import _thread
 import ctypes
 import signal

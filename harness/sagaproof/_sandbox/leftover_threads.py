@@ -1,7 +1,5 @@
 """Find the threads that a run started and left running."""
 
-from __future__ import annotations
-
 import re
 import threading
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Report a wait for a lock or a semaphore that another saga holds, instead of blocking in it."""
 
-from __future__ import annotations
-
 import _thread
 import asyncio
 import sys

@@ -1,7 +1,5 @@
 """Advance virtual time to an idle event loop's next timer, once nothing else can happen."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import sys

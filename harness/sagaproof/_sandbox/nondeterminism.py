@@ -4,8 +4,6 @@ An unseeded `Random()` and the generators of numpy read the system's entropy in 
 sees calls to numpy. It makes a run several times slower, so it is set only once `numpy.random` is loaded.
 """
 
-from __future__ import annotations
-
 import random
 import sys
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 It keeps them in sets, whose order depends on their addresses. `as_completed` even starts them in that order.
 """
 
-from __future__ import annotations
-
 import asyncio.taskgroups
 import asyncio.tasks
 from collections.abc import Hashable, Iterable, Iterator

@@ -1,7 +1,5 @@
 """Pause the code of one saga, in a thread or in a task, until another one wakes it."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

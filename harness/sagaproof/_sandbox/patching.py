@@ -1,7 +1,5 @@
 """Patch the methods of client libraries, and hook functions however their callers refer to them."""
 
-from __future__ import annotations
-
 import ctypes
 import gc
 import inspect
@@ -14,11 +12,11 @@ from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
 from importlib.util import find_spec
 from types import CodeType, FunctionType, ModuleType
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from sagaproof.errors import InternalError
 
-Around: TypeAlias = Callable[..., Any]
+type Around = Callable[..., Any]
 """Is called in place of a function, with the original function followed by its arguments."""
 
 _MARK: Final = "sagaproof_patch"

@@ -1,7 +1,5 @@
 """Suppress what the saga prints and logs, which a campaign would repeat for every run."""
 
-from __future__ import annotations
-
 import io
 import logging
 import sys

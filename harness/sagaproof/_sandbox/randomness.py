@@ -7,8 +7,6 @@ Each module of an installed library draws from `os.urandom` in a sequence of its
 only on its first use, such as the id of an SDK's installation, then changes nothing else in that run.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import sys

@@ -1,7 +1,5 @@
 """The real functions of `time`, whatever virtual time, freezegun or time-machine have patched."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from importlib.machinery import BuiltinImporter, ModuleSpec

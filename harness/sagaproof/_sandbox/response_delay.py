@@ -1,7 +1,5 @@
 """Let other tasks, threads and timers run while a caller waits for a slow or missing response."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Sequence

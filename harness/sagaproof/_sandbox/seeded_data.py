@@ -1,7 +1,5 @@
 """Give the factories of a test the same random values in every run."""
 
-from __future__ import annotations
-
 import random
 import sys
 from collections.abc import Iterator

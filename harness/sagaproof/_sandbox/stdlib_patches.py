@@ -9,22 +9,19 @@ Only functions and classes are shielded. Data such as `os.environ` and `sys.stdo
 Code that saves an attribute in order to restore it must read it with `getattr` or `vars`.
 """
 
-from __future__ import annotations
-
 import builtins
 import inspect
 import sys
 from collections.abc import Callable
 from sys import _getframe, stdlib_module_names
 from types import CodeType, FrameType, ModuleType
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from sagaproof._sandbox.call_sites import is_foreign
 
 # The functions below must not call a built-in that they are shielding.
 __builtins__ = dict(vars(builtins))  # type: ignore[assignment]
 
-_Function = TypeVar("_Function", bound=Callable[..., Any])
 
 _OURS: Final = ("sagaproof._", "sagaproof_fakes.", "sagaproof.saga.redaction")
 """The rest of `sagaproof.saga` is code under test."""
@@ -35,7 +32,7 @@ _RUNS_CALLBACKS: Final = "asyncio.events"
 _for_user: Final[set[CodeType]] = set()
 
 
-def acts_for_user(function: _Function) -> _Function:
+def acts_for_user[Function: Callable[..., Any]](function: Function) -> Function:
     """Mark a function of sagaproof that does the user's work, and so gets the user's patches."""
     _for_user.add(function.__code__)
     return function

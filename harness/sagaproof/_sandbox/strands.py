@@ -4,8 +4,6 @@ Behind a semaphore or in a thread pool, one call may be over before its sibling 
 they were started shows that the program gives them no order.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import math

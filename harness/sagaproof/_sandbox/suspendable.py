@@ -1,7 +1,5 @@
 """Run a function that can suspend itself, while its caller does something else."""
 
-from __future__ import annotations
-
 import contextvars
 import threading
 from collections.abc import Callable

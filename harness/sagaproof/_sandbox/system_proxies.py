@@ -3,8 +3,6 @@
 httpx, requests and urllib read them through `_scproxy`, whose system framework can crash a forked process.
 """
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import Any, Final
 

@@ -6,8 +6,6 @@ each other. Whoever looks at the result of a job goes on only after the others h
 `lockstep`, the thread or event loop that submits a job also waits for it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import sys

@@ -1,7 +1,5 @@
 """Find the names under which modules imported functions of `time`, and rebind them."""
 
-from __future__ import annotations
-
 import sys
 import weakref
 from collections.abc import Callable, Mapping

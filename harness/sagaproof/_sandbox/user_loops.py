@@ -1,7 +1,5 @@
 """Virtual time for selector event loops that sagaproof did not create, while they are in a run."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from asyncio.selector_events import BaseSelectorEventLoop

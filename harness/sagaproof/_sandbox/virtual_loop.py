@@ -1,7 +1,5 @@
 """An event loop in virtual time, and the functions that run a saga in one."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import re
@@ -12,7 +10,7 @@ from concurrent.futures.thread import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
 from types import CoroutineType
-from typing import Any, Final, NamedTuple, TypeVar, TypeVarTuple
+from typing import Any, Final, NamedTuple
 
 from sagaproof._sandbox.active_run import MONOTONIC_START, SECONDS_MAX, OnSleep
 from sagaproof._sandbox.asyncio_compat import Events, running_loop, set_running_loop
@@ -23,9 +21,6 @@ from sagaproof._sandbox.interrupts import ProcessDied, SagaStopped
 from sagaproof._sandbox.loop_waiter import GRACE_S, LoopWaiter, too_long
 from sagaproof._world.clock import Clock
 from sagaproof.errors import UsageError
-
-T = TypeVar("T")
-Ts = TypeVarTuple("Ts")
 
 
 class VirtualLoop(asyncio.SelectorEventLoop):
@@ -69,7 +64,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         super().set_default_executor(executor)
         self._pool = executor
 
-    def run_in_executor(
+    def run_in_executor[T, *Ts](
         self, executor: futures.Executor | None, func: Callable[[*Ts], T], *args: *Ts
     ) -> asyncio.Future[T]:
         """Submit work. The clock does not jump until it is done, even if nobody awaits it."""
@@ -195,7 +190,7 @@ class LoopReport:
     stuck: list[LeftTask] = field(default_factory=list)
 
 
-def run_async(
+def run_async[T](
     main: Awaitable[T] | Callable[[], Awaitable[T]],
     clock: Clock,
     on_sleep: OnSleep,
@@ -231,7 +226,7 @@ def run_async(
         loop.close()
 
 
-def run_on_current_loop(main: Awaitable[T], report: LoopReport) -> T:
+def run_on_current_loop[T](main: Awaitable[T], report: LoopReport) -> T:
     """Run an awaitable as a task of the running loop, from below `bridged`.
 
     The loop belongs to the test, so the tasks that the saga leaves behind are only reported.
@@ -250,7 +245,7 @@ def _is_of_user(task: asyncio.Task[Any]) -> bool:
     return code is not None and not is_foreign(code.co_filename)
 
 
-def _run(loop: VirtualLoop, main: Awaitable[T] | Callable[[], Awaitable[T]]) -> T:
+def _run[T](loop: VirtualLoop, main: Awaitable[T] | Callable[[], Awaitable[T]]) -> T:
     if not inspect.isawaitable(main):
         main = main()
     loop.main = loop.create_task(_as_coroutine(main))
@@ -263,7 +258,7 @@ def _run(loop: VirtualLoop, main: Awaitable[T] | Callable[[], Awaitable[T]]) -> 
         raise
 
 
-async def _as_coroutine(main: Awaitable[T]) -> T:
+async def _as_coroutine[T](main: Awaitable[T]) -> T:
     return await main
 
 

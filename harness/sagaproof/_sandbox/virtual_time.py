@@ -4,8 +4,6 @@ Waits other than `time.sleep` and those of an event loop (`Event.wait(timeout)`,
 real; the watchdog reports them.
 """
 
-from __future__ import annotations
-
 import math
 import operator
 import sys

@@ -8,8 +8,6 @@ it decides what the wall clock says. It also freezes the monotonic clocks; in a 
 virtual time, so a retry loop with a deadline ends.
 """
 
-from __future__ import annotations
-
 import datetime as dt
 import sys
 import time

@@ -1,7 +1,5 @@
 """Stop a run that takes too long in real time, and record its real waits."""
 
-from __future__ import annotations
-
 import re
 import signal
 import sys

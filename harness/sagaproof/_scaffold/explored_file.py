@@ -1,7 +1,5 @@
 """The source of the file that `sagaproof init --from-test` writes next to the original test."""
 
-from __future__ import annotations
-
 import builtins
 import inspect
 import keyword

@@ -1,7 +1,5 @@
 """`sagaproof init --from-test`: record a test and verify the result, each in a pytest subprocess."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Find the function that `sagaproof init --saga` names, without importing the project."""
 
-from __future__ import annotations
-
 import ast
 import keyword
 import os
@@ -54,7 +52,7 @@ def find_functions(project: Path, name: str) -> list[Function]:
     for path in python_files(project):
         try:
             functions += _functions_in(project, path)
-        except (OSError, SyntaxError, ValueError, RecursionError, MemoryError):
+        except OSError, SyntaxError, ValueError, RecursionError, MemoryError:
             unreadable.append(path.as_posix())
     matches = [function for function in functions if f".{function}".endswith(f".{wanted}")]
     if not matches:

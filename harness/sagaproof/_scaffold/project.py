@@ -1,7 +1,5 @@
 """Decide which files `sagaproof init` writes into a project."""
 
-from __future__ import annotations
-
 import os
 import sys
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Add `[tool.sagaproof]` and pytest's `pythonpath` to a project's settings, keeping existing lines."""
 
-from __future__ import annotations
-
 import configparser
 import re
 from pathlib import Path

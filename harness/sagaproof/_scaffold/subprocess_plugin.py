@@ -1,7 +1,5 @@
 """The pytest plugin in the subprocesses of `sagaproof init --from-test`. It writes its result as JSON."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -3,8 +3,6 @@
 Text from the user's project appears only in comments, so it cannot affect collection.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from sagaproof._scaffold.functions import Function

@@ -3,8 +3,6 @@
 These classes hold data. Only `Collector` writes to them.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Literal, NamedTuple

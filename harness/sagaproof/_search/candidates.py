@@ -1,7 +1,5 @@
 """Enumerate the faults that can be added to a plan, from the history of its run."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import lru_cache, partial

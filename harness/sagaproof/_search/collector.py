@@ -1,7 +1,5 @@
 """Write results into a `Campaign`: counts, coverage cells, findings, notes and errors."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping, Sequence
 from functools import lru_cache, partial
 from typing import Final

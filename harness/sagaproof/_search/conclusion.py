@@ -1,7 +1,5 @@
 """Finish a campaign: confirm findings by replay, attach their histories and report gaps."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Final

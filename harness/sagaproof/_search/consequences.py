@@ -3,8 +3,6 @@
 They are observations. No level, declaration of best effort or log record changes what they list.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Container, Iterable, Iterator
 from typing import NamedTuple

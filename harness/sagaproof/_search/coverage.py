@@ -3,8 +3,6 @@
 A compensation that never ran may be broken without any check noticing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 

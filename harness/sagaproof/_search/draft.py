@@ -1,7 +1,5 @@
 """Complete the declarations of a test with the calls that went unobserved."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final

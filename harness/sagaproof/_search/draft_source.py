@@ -1,7 +1,5 @@
 """Print declarations as source code. What is no literal is copied from the test."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Estimate the number of plans of a campaign from a few runs, before it injects any other fault."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from random import Random

@@ -1,7 +1,5 @@
 """Turn each history into a `RunResult`, and accumulate the statistics that span runs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Compare a scenario's findings with its expected-findings file, which must match exactly."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ A `PlanExecutor` runs them, the `Evaluator` turns each history into a `RunResult
 that into the `Campaign`.
 """
 
-from __future__ import annotations
-
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator

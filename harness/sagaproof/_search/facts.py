@@ -1,7 +1,5 @@
 """Gather the facts about a saga that decide which checks apply to it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import combinations
 

@@ -1,7 +1,5 @@
 """Validate the fault-free run: it must be deterministic and should complete."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.responses import response_text
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Finished, GaveUp, ToolRequested

@@ -1,7 +1,5 @@
 """Reduce a history to hashable values that the pruning rules compare."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable, Mapping
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Report the first problem of a campaign before it ends, starting with the plans that failed last time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 A pending plan is only a parent result and a position in its extensions; it is built when it is run.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import cache, partial

@@ -4,8 +4,6 @@ A hold is a choice, so it is added only after the last fault of a plan, and a fa
 in which nothing is concurrent gets none. Of the calls from one line, one stands for all.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 
 from sagaproof._model.event import AtPoint, Called, Choice

@@ -1,7 +1,5 @@
 """Apply checks and sometimes properties to histories, isolating the exceptions that they raise."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 

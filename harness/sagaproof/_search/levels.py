@@ -1,7 +1,5 @@
 """The levels as data: which faults each one injects, and which checks it applies."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 

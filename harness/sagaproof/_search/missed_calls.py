@@ -1,7 +1,5 @@
 """Decide whether a test has missed its subject, because calls that it is about went unobserved."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from difflib import SequenceMatcher
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """The check behind `no_leftovers=`, which turns rows of the failure table into requirements."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

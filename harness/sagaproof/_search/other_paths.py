@@ -1,7 +1,5 @@
 """Choose the points that get a further fault because an earlier one has led the saga onto another path."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -13,14 +13,12 @@ The audit runs a seeded sample of the saved plans. One mismatch turns the rule o
 everything that it pruned, in any script and at any level, is extended after all.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Generator, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from functools import cache
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from sagaproof._model.fault import Application, Fault, Observed
 from sagaproof._model.fault_table import FAULTS
@@ -56,7 +54,7 @@ class Pair(NamedTuple):
     representative: Plan
 
 
-Compare: TypeAlias = Callable[[str, Sequence[Pair]], Generator[bool, None, None]]
+type Compare = Callable[[str, Sequence[Pair]], Generator[bool]]
 """Applies `behave_alike` lazily to pairs of the named script."""
 
 

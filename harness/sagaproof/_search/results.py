@@ -4,10 +4,8 @@ Most runs have the maximum number of faults and are never extended. The store ke
 only a slot under their parent that points to one of a few shared summaries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
-from typing import Any, NamedTuple, TypeAlias, TypeVar
+from typing import Any, NamedTuple
 
 from sagaproof._checks.fate.policy import Caveat
 from sagaproof._checks.protocol import Verdict
@@ -20,9 +18,7 @@ from sagaproof._problems.cause import Cause
 from sagaproof._search.consequences import Row
 from sagaproof._search.fingerprints import Fingerprint
 
-H = TypeVar("H", bound=Hashable)
-
-Cells: TypeAlias = tuple[tuple[PointClass, str], ...]
+type Cells = tuple[tuple[PointClass, str], ...]
 """The point class and fault name of each injection of a plan."""
 
 
@@ -156,7 +152,7 @@ class ResultStore:
         summary = _Summary(result.claim, frozenset(result.violations), result.passed, where)
         self._children[parent.plan].summaries[position] = self._intern(summary)
 
-    def _intern(self, value: H) -> H:
+    def _intern[H: Hashable](self, value: H) -> H:
         known: H = self._interned.setdefault(value, value)
         return known
 

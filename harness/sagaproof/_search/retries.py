@@ -4,8 +4,6 @@ It makes no difference who retries: a loop, a decorator, an SDK or a workflow en
 configuration has to be read. The number of further plans does not depend on the number of attempts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from sagaproof._model.event import AtPoint, Called

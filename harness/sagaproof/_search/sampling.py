@@ -1,7 +1,5 @@
 """Collect the runs of a machine into a campaign. They cover the cells of a grid, and not every plan."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Container, Iterable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A named, runnable saga with its expected findings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from importlib.util import find_spec

@@ -1,7 +1,5 @@
 """The settings that determine which plans a campaign explores."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Callable, Mapping
@@ -235,7 +233,7 @@ class Settings(CampaignOptions):
             )
         try:
             delivery = dict(self.delivery)
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             raise UsageError(
                 f"delivery={self.delivery!r} is not a mapping",
                 advice='Write delivery={"mail.send": "at-least-once"}.',
@@ -252,7 +250,7 @@ class Settings(CampaignOptions):
         advice = 'Give each id with a reason: accept={"no-rollback": "support reviews each unfinished task"}.'
         try:
             accept: dict[str, object] = dict(self.accept)
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             raise UsageError(f"accept={self.accept!r} is not a mapping", advice=advice) from None
         for problem, reason in accept.items():
             if not isinstance(reason, str) or not reason.strip():
@@ -264,7 +262,7 @@ class Settings(CampaignOptions):
         try:
             entries = [(old, new) for old, new in (given.items() if isinstance(given, Mapping) else given)]
             pairs = [(old, one) for old, new in entries for one in ([new] if isinstance(new, str) else new)]
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             pairs = None
         if pairs is None or not all(isinstance(glob, str) and glob for pair in pairs for glob in pair):
             raise UsageError(

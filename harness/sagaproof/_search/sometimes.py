@@ -1,7 +1,5 @@
 """Count how often each sometimes property was reached, and by which run first."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 
 from sagaproof._checks.protocol import Facts, RunName

@@ -1,7 +1,5 @@
 """The levels that a machine or a long campaign searches, lowest first, and the note on where it stopped."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final

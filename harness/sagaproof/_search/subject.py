@@ -1,7 +1,5 @@
 """The saga under test, and the construction of its runner."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Find all the writes of a saga whose test declares only some, including those of its error paths."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Report the declared services and writes that no run has called as gaps."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 
 from sagaproof._model.notice import Notice

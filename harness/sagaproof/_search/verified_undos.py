@@ -1,7 +1,5 @@
 """Tell the compensations whose result a run has shown from those that only had the right request."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from sagaproof._model.effect import Effect

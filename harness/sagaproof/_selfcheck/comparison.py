@@ -4,8 +4,6 @@ Single errors are what most chaos tools offer: one call per run is not executed,
 status, a refused connection or a timeout.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain

@@ -1,7 +1,5 @@
 """Build the output of `sagaproof selfcheck --json`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from sagaproof._selfcheck.comparison import Comparison, Row

@@ -1,12 +1,10 @@
 """Search for a planted bug with faults that Hypothesis draws at random, as a plain stateful test would."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from itertools import groupby
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from hypothesis import HealthCheck, Phase, Verbosity, given, seed, settings
 from hypothesis import strategies as st
@@ -29,7 +27,6 @@ Unlimited faults would fail a correct saga too, since its compensations never su
 """
 
 Coin = Callable[[], bool]
-One = TypeVar("One")
 _HEADS: Final = 3
 """This many heads in a row inject a fault: one call in eight."""
 
@@ -102,7 +99,7 @@ def _draw_fault(outcome: Outcome, coin: Coin) -> Injection | None:
     return None
 
 
-def _one_of(these: Sequence[One], coin: Coin) -> One:
+def _one_of[One](these: Sequence[One], coin: Coin) -> One:
     """Choose almost uniformly, using two more coin flips than are needed to index the items."""
     if len(these) == 1:
         return these[0]

@@ -1,7 +1,5 @@
 """Print the results of a self-check and of the comparison with simpler strategies."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from statistics import median_low
 

@@ -3,8 +3,6 @@
 An expected check must detect each bug, and no check may fire on a control.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Properties of agents: giving up after any step, and deciding differently after a crash."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from sagaproof._checks.analysis.crash import CRASHES

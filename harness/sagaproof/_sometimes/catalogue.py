@@ -1,7 +1,5 @@
 """The one place that lists the sometimes properties, in the order in which reports name them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from sagaproof._model.script import OPAQUE, Script

@@ -1,7 +1,5 @@
 """Properties of concurrent writers, whose writes must survive compensation."""
 
-from __future__ import annotations
-
 from sagaproof._checks.protocol import Facts
 from sagaproof._model.diff import changed_fields
 from sagaproof._model.effect import Record

@@ -1,7 +1,5 @@
 """Properties of crashes: before a result is stored, during compensation and during recovery."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.crash import CRASHES, deaths
 from sagaproof._checks.protocol import Facts
 from sagaproof._model.event import Applied, Died, Restarted, StoreWrite, ToolRequested

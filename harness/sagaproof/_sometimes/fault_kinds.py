@@ -1,7 +1,5 @@
 """Predicates that classify faults for the sometimes properties."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Properties of calls that arrive late, twice or never."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from sagaproof._checks.analysis.responses import is_nothing_to_undo

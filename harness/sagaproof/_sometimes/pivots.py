@@ -1,7 +1,5 @@
 """Properties of irreversible calls: rejected, in doubt, or followed by a failure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from sagaproof._checks.analysis.uncertainty import in_doubt, is_found, pivot_calls

@@ -1,17 +1,14 @@
 """A sometimes property: a state that at least one run of a campaign should reach."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from sagaproof._checks.protocol import Facts
 from sagaproof._model.history import History
 from sagaproof.errors import UsageError
 
-Stage: TypeAlias = tuple[str, Callable[[History], object]]
+type Stage = tuple[str, Callable[[History], object]]
 """A description, and a function that returns a true value if a history meets it."""
 
 _SLUG = re.compile(r"[a-z0-9]+(-[a-z0-9]+)*")

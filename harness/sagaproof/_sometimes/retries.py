@@ -1,7 +1,5 @@
 """Properties of faults that a retry overcomes: outages, rate limits and expired credentials."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import pairwise
 

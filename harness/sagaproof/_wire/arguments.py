@@ -1,14 +1,12 @@
 """Read the idempotency key, If-Match header and arguments of a request."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping
-from typing import Any, Final, NamedTuple, NoReturn, TypeAlias
+from typing import Any, Final, NamedTuple, NoReturn
 from urllib.parse import parse_qsl
 
-Types: TypeAlias = Mapping[str, tuple[type, ...]]
+type Types = Mapping[str, tuple[type, ...]]
 """The Python types that each parameter of an operation may have; none: any."""
 
 

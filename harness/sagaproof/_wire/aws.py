@@ -1,7 +1,5 @@
 """Which AWS operations are safe to repeat, according to the service models that come with botocore."""
 
-from __future__ import annotations
-
 import os
 from functools import cache
 from importlib import import_module

@@ -1,7 +1,5 @@
 """The AWS operations that refuse single entries of a batch inside a 200 response, and how they say so."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final, Literal, NamedTuple
 

@@ -1,7 +1,5 @@
 """Read the arguments of a declaration as the user has written them, to print it again."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import warnings
@@ -22,7 +20,7 @@ class Source(NamedTuple):
         try:
             with warnings.catch_warnings(action="ignore"):  # about the user's invalid escapes, for example
                 tree = ast.parse(source_of(self.filename))
-        except (SyntaxError, ValueError):
+        except SyntaxError, ValueError:
             return None
         for node in ast.walk(tree):
             if isinstance(node, ast.Call) and (node.end_lineno, node.end_col_offset) == self.end:

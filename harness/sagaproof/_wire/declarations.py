@@ -1,7 +1,5 @@
 """`observed` and `write`: declare what the calls to one of your own mocks, servers or objects mean."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re
@@ -10,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
 from ipaddress import ip_address
 from itertools import filterfalse
-from typing import Any, Final, Literal, NamedTuple, TypeAlias
+from typing import Any, Final, Literal, NamedTuple
 from urllib.parse import unquote, urlsplit
 
 from sagaproof._model.operation import EffectClass, EffectName, effect_class
@@ -19,7 +17,7 @@ from sagaproof._wire.messages import AWS, MAIL, MAIL_SEND, MOCK
 from sagaproof._words import is_filler, words_of
 from sagaproof.errors import UsageError
 
-Errors: TypeAlias = Callable[[int], Exception] | Mapping[str, Any]
+type Errors = Callable[[int], Exception] | Mapping[str, Any]
 """The `errors=` of `observed`: a function of the status, or an exception for each kind of failure."""
 
 ACTIVITIES: Final = "activities"
@@ -476,7 +474,7 @@ def is_evidence(line: object) -> bool:
         return match is not None
     try:
         ast.literal_eval(match["value"])
-    except (SyntaxError, ValueError, TypeError):
+    except SyntaxError, ValueError, TypeError:
         return False
     return match["occasion"] is not None
 

@@ -1,7 +1,5 @@
 """Dialects translate between HTTP and a system; this module decides what a fault looks like on the wire."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Mapping

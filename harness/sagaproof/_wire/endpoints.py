@@ -1,7 +1,5 @@
 """Compile the declarations of an observed service into operations, and read the references of its writes."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Container, Iterator, Mapping

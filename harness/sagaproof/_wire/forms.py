@@ -1,7 +1,5 @@
 """Parse queries and form bodies whose names nest with brackets, such as `lines[0][amount]=5`."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 from urllib.parse import parse_qsl

@@ -1,7 +1,5 @@
 """Map a host, port and path prefix to a system and its dialect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from fnmatch import fnmatchcase
 from functools import lru_cache

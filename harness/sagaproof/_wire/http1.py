@@ -1,7 +1,5 @@
 """Keep a backend's response in the form in which HTTP/1 sends it, for a client's own parser."""
 
-from __future__ import annotations
-
 from sagaproof._wire.messages import Headers, Response, header
 
 

@@ -1,7 +1,5 @@
 """Read the content of a MIME message, without what differs between two attempts to send it."""
 
-from __future__ import annotations
-
 from email import message_from_bytes
 from email.errors import HeaderParseError
 from email.header import decode_header
@@ -28,7 +26,7 @@ def fields_of_message(data: bytes) -> dict[str, Any]:
                 fields[field] = text.replace("\r\n", "\n").removesuffix("\n")
             else:
                 fields.setdefault("attachments", []).append(_text(name or kind, None))
-    except (HeaderParseError, ValueError, LookupError, TypeError, RecursionError):
+    except HeaderParseError, ValueError, LookupError, TypeError, RecursionError:
         return {"subject": "", "body": _text(data, None)}
     return fields
 
@@ -44,5 +42,5 @@ def _text(value: object, charset: str | None) -> str:
     data = value if isinstance(value, bytes) else b""
     try:
         return _text(data.decode(charset or "utf-8", "replace"), None)
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         return data.decode("utf-8", "replace")

@@ -1,20 +1,18 @@
 """Requests and their outcomes, independent of any client library."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
 from http import HTTPStatus
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 from urllib.parse import parse_qsl
 
 from sagaproof._wire.url_credentials import is_secret_code, redact_urls
 from sagaproof._words import Effect as Effect  # noqa: PLC0414  # part of a `Target`
 from sagaproof.saga.redaction import REDACTED, redact_text
 
-Headers: TypeAlias = Sequence[tuple[str, str]]
+type Headers = Sequence[tuple[str, str]]
 
 AWS: Final = "aws"
 """The host of every botocore call, whichever endpoint it uses."""
@@ -147,7 +145,7 @@ class Response:
             return self.value
         try:
             return json.loads(self.body)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return self.body.decode("utf-8", "replace")
 
 
@@ -171,7 +169,7 @@ class Failure(Enum):
     TIMEOUT = "timeout"
 
 
-Outcome: TypeAlias = Response | Truncated | Failure
+type Outcome = Response | Truncated | Failure
 
 
 class Request(NamedTuple):
@@ -226,7 +224,7 @@ class Request(NamedTuple):
             return found
         try:
             body = json.loads(self.body)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             kind, body = header(self.headers, "content-type") or "", self.body
             if "x-www-form-urlencoded" in kind:
                 body = _form(self.body.decode("utf-8", "replace"))

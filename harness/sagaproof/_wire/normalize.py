@@ -4,20 +4,18 @@ Requests carry timestamps and random ids. Only the history is normalized: the ba
 as it was sent.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import hashlib
 import re
 from collections.abc import Hashable, Iterator, Mapping
 from enum import Enum
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from sagaproof._model.stable_values import steady
 from sagaproof._words import is_time_field
 from sagaproof.saga.redaction import REDACTED, is_secret
 
-Path: TypeAlias = tuple[str, ...]
+type Path = tuple[str, ...]
 
 VARIES: Final = "<varies>"
 _TIME: Final = "<time>"

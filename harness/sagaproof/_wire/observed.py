@@ -1,7 +1,5 @@
 """The system behind `observed(...)`: it forwards each call to the user's backend and records the effects."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping
 from dataclasses import replace

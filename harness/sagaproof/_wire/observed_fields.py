@@ -1,7 +1,5 @@
 """Derive what an update of a mock changes, from its request and from the responses before it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 

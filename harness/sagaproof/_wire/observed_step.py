@@ -1,7 +1,5 @@
 """A write to an observed service, with what its request and its response say about its object."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from decimal import Decimal

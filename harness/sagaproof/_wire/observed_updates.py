@@ -4,8 +4,6 @@ The guess gives a call its address, such as `undo_set_status.1`. Stored plans de
 it. It decides no verdict: `_model/updates/judge.py` does that after the run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import NamedTuple

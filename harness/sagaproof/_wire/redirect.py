@@ -3,8 +3,6 @@
 The page is on the origin of the write, and its path says how it fails, so no state is needed to serve it.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -7,8 +7,6 @@ same, and there the machine still has to be deleted. So there has to be more evi
 that an observed object holds, or else a name such as `capture`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """Sort the arguments of an observed call into those that name its object, its amounts and its options."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from decimal import Decimal

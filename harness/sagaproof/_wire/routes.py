@@ -3,8 +3,6 @@
 It knows nothing of hosts, of faults, or of the library that carries the request.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache

@@ -4,8 +4,6 @@ The greeting, each recipient and the end of a message are stages: requests to a 
 The other commands only change the session.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any, Final

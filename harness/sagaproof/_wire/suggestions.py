@@ -1,7 +1,5 @@
 """Suggest declarations for requests that have none."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

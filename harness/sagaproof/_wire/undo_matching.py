@@ -4,8 +4,6 @@
 arguments, where it tells a retry from a new call, so stored plans depend on it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Connect each write that has `undo_on=` to the service that receives its undo."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 

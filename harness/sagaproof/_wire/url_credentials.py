@@ -3,8 +3,6 @@
 The runtime does not use these rules. They go by form, and a model may need the link to a document.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 from urllib.parse import unquote

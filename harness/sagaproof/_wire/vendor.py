@@ -1,11 +1,9 @@
 """The base class of dialects that translate a vendor's API into the state of a fake."""
 
-from __future__ import annotations
-
 import inspect
 import json
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from typing import Any, ClassVar, Final, Generic, TypeAlias, TypeVar
+from typing import Any, ClassVar, Final
 
 from sagaproof._inject.reply import Reply
 from sagaproof._model.effect import Effect, Record
@@ -21,8 +19,6 @@ from sagaproof._world.keys import LIFETIME_S, KeyMemory
 from sagaproof._world.operation import Declared
 from sagaproof._world.system import System, dialect_of
 from sagaproof.errors import UsageError, suggest
-
-F = TypeVar("F", bound=System)
 
 _GUIDE: Final = "docs/guides/extending.md"
 _UNTRACKED: Final = "untracked"
@@ -42,7 +38,7 @@ class NotModelled(UsageError):
     """A request needs a route, parameter or value that its dialect does not model."""
 
 
-class VendorDialect(Generic[F]):
+class VendorDialect[F: System]:
     """The API of a vendor, translated into the state of a fake. Declare its routes with `@operation`.
 
     The operations of a dialect replace those of its fake. Each takes the parameters of the path, query and
@@ -280,7 +276,7 @@ class VendorDialect(Generic[F]):
         )
 
 
-DialectSpec: TypeAlias = "str | type[VendorDialect[Any]]"
+type DialectSpec = "str | type[VendorDialect[Any]]"
 """A registered name, a `module:Class`, a class, or "native" for the fake's own API."""
 
 

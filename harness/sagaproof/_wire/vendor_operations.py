@@ -1,7 +1,5 @@
 """Compile the declarations of a vendor's dialect into operations and routes."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 import keyword

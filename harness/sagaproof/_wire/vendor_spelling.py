@@ -1,7 +1,5 @@
 """Compile `wire_names`: how a vendor spells each parameter, and in which part of a request it reads it."""
 
-from __future__ import annotations
-
 import functools
 from fnmatch import fnmatchcase
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Track the effects that are not compensated, and find the one that a new call is meant to undo."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from sagaproof._model.effect import Binding, Change, Effect, Record, likeness

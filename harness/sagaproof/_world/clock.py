@@ -1,7 +1,5 @@
 """The virtual clock and the ids of a world. Both are deterministic."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import UTC, datetime
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """The built-in behaviour of every system: argument validation, and lookup and undo by key."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The input and output of a system: a delivered call, its result, and the events that it sends."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from sagaproof._model.changes import FieldChange

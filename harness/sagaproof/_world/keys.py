@@ -1,7 +1,5 @@
 """Idempotency keys: stored responses, their lifetime, and fences."""
 
-from __future__ import annotations
-
 from typing import Any, Final, NamedTuple
 
 from sagaproof._model.effect import Change, Record

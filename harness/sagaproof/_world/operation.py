@@ -1,21 +1,17 @@
 """The decorators with which a system declares its operations and invariants."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import lru_cache
 from math import inf
 from types import UnionType
-from typing import Any, ParamSpec, TypeVar, Union, get_args, get_origin, get_type_hints
+from typing import Any, Union, get_args, get_origin, get_type_hints
 
 from sagaproof._model.operation import EffectClass, EffectName, Operation, effect_class
 from sagaproof._world.validation import Types, check_sound
 from sagaproof.errors import UsageError, suggest
 
-P = ParamSpec("P")
-R = TypeVar("R")
 _MARK = "__sagaproof_operation__"
 _INVARIANT = "__sagaproof_invariant__"
 
@@ -68,7 +64,7 @@ class Declared:
     """Whether it has `**fields`, and so accepts any field."""
 
 
-def operation(
+def operation[**P, R](
     *,
     effect: EffectName | EffectClass | None = None,
     route: str = "",
@@ -143,7 +139,7 @@ def operation(
     return declare
 
 
-def invariant(fn: Callable[P, R]) -> Callable[P, R]:
+def invariant[**P, R](fn: Callable[P, R]) -> Callable[P, R]:
     """Declare a method of a `System` as an invariant, checked after each commit.
 
     The method returns None or "" if the invariant holds, and otherwise a message that names the broken row.

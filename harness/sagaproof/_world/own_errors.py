@@ -1,7 +1,5 @@
 """Tell an exception that a bug in sagaproof has raised from one that is meant for the code under test."""
 
-from __future__ import annotations
-
 import dis
 import sys
 from types import TracebackType

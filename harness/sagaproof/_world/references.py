@@ -1,7 +1,5 @@
 """Read what `ref=` and `amount=` of an operation name, from the arguments of a call or from its result."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 from uuid import UUID

@@ -1,7 +1,5 @@
 """Guess, while the saga runs, whether an update of any fields writes back what an earlier one changed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from sagaproof._model.diff import changed_fields

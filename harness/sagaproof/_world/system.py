@@ -4,8 +4,6 @@ It knows nothing of faults, plans or HTTP. An operation is atomic, and its write
 changes. Idempotency keys, fences, undo by key and lookup are built in.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress

@@ -1,14 +1,12 @@
 """Copy-on-write tables: rows are replaced, never changed, so a snapshot is one shallow copy."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
 from sagaproof._model.effect import Change, Record
 from sagaproof._model.operation import TableInfo
 
-Rows: TypeAlias = dict[str, Record]
+type Rows = dict[str, Record]
 
 
 class Table:

@@ -1,7 +1,5 @@
 """Validate the declaration of an operation when its class is created."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Collection, Mapping
 

@@ -1,7 +1,5 @@
 """The systems, clock, ids and event log of one run. Only this module records effects."""
 
-from __future__ import annotations
-
 import copy
 import sysconfig
 import traceback

@@ -3,8 +3,6 @@
 Most names are imported on first use, because the harness needs `redaction` and `advice` without the engine.
 """
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 

@@ -1,7 +1,5 @@
 """Offer a saga's tools to a model, and execute its calls. All framework adapters use this module."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Collection, Iterable, Iterator, Mapping
@@ -100,7 +98,7 @@ def parse_arguments(arguments: str) -> object:
     """Return the arguments of a call; None if they are not JSON."""
     try:
         return json.loads(arguments or "{}")
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 

@@ -5,8 +5,6 @@ also lets pickles that name an old path load. `tool` and `advice` must remain re
 would rebind the package attribute, which is a function of the same name.
 """
 
-from __future__ import annotations
-
 import sys
 from importlib import import_module
 from importlib.machinery import ModuleSpec

@@ -1,7 +1,5 @@
 """A base class for MCP servers that hides the differences between `mcp` 1.x and 2.x."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 

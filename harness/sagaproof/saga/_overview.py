@@ -1,7 +1,5 @@
 """Summarize the sagas in a journal for `sagaproof saga`, which has no runtime or tools."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The runtime's only import of pydantic. It needs version 2, while the harness also works with version 1."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

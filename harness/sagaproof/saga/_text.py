@@ -1,7 +1,5 @@
 """Make untrusted text (a goal, an error, an id) safe to embed in messages."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

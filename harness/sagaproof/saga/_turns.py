@@ -1,12 +1,10 @@
 """Distinguish a replayed call from a new one with the same id. Some providers reuse ids in each turn."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeAlias
+from typing import Any
 
 from sagaproof.saga._engine.core import Core
 from sagaproof.saga._journal.state import StepState
@@ -14,7 +12,7 @@ from sagaproof.saga._tools.result import OK_PREFIX
 from sagaproof.saga._tools.schema import BadArguments
 from sagaproof.saga.tool import EffectClass, Tool
 
-_Origin: TypeAlias = dict[str, Any]
+type _Origin = dict[str, Any]
 
 
 @dataclass(slots=True)

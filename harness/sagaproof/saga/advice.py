@@ -1,7 +1,5 @@
 """Suggest simpler alternatives when a set of tools does not need a saga."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

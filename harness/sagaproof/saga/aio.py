@@ -1,7 +1,5 @@
 """The asyncio API: `AsyncRuntime` and `AsyncSaga`."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from collections.abc import Callable, Iterable, Mapping, Sequence

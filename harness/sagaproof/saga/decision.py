@@ -1,10 +1,8 @@
 """Decisions that a person makes about a case, and the choices that a case offers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Literal, Self, TypeAlias
+from typing import Literal, Self
 
 from sagaproof.saga._cases.steps import CaseStep
 from sagaproof.saga._journal.state import Decided
@@ -21,9 +19,9 @@ __all__ = [
 ]
 
 
-ChoiceName: TypeAlias = Literal["retry", "go on", "accept", "handled", "approve", "reject"]
+ChoiceName = Literal["retry", "go on", "accept", "handled", "approve", "reject"]
 
-Reason: TypeAlias = Literal["late", "double", "contradictory", "impossible"]
+Reason = Literal["late", "double", "contradictory", "impossible"]
 
 
 class DecisionRefused(SagaError):

@@ -1,7 +1,5 @@
 """Exceptions that the runtime raises, and exceptions that tools raise to report their outcome."""
 
-from __future__ import annotations
-
 __all__ = ["NotApplied", "NothingToUndo", "PartialEffect", "SagaError", "SagaMisuse", "ToolMistake"]
 
 

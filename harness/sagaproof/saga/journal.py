@@ -1,10 +1,8 @@
 """The journal protocol, its records and its errors. Only journalled records survive a crash."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
-from typing import Any, Final, Literal, NamedTuple, Protocol, TypeAlias, get_args, runtime_checkable
+from typing import Any, Final, Literal, NamedTuple, Protocol, get_args, runtime_checkable
 
 __all__ = [
     "KINDS",
@@ -23,7 +21,7 @@ __all__ = [
 ]
 
 
-Kind: TypeAlias = Literal[
+Kind = Literal[
     "started",  # a saga and its goal
     "intent",  # a call that is about to be sent, and how it would be undone
     "outcome",  # the outcome of that call

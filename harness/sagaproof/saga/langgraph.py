@@ -1,7 +1,5 @@
 """Send the tool calls of a LangGraph or LangChain agent through a saga."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Annotated, Any, Final

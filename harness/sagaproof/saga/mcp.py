@@ -1,7 +1,5 @@
 """Serve a runtime's tools over MCP, so that the calls of any client go through a saga."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable, Mapping

@@ -1,7 +1,5 @@
 """Send the tool calls of an OpenAI Agents SDK agent through a saga."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Send the tool calls of a pydantic-ai agent through a saga."""
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 from typing import Any, Final
 

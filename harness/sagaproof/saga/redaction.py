@@ -4,8 +4,6 @@ Every function takes `names`: further field names to treat as credentials. They 
 (`card_pin`, `cardPin`, `Card-Pin`) and as the end of a longer name (`new_card_pin`).
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterator, Mapping

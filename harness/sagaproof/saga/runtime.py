@@ -1,7 +1,5 @@
 """The synchronous API: `Runtime` and `Saga`."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from types import TracebackType

@@ -1,7 +1,5 @@
 """Run sagas on Temporal, across many hosts. Needs `pip install 'temporalio>=1.16'`."""
 
-from __future__ import annotations
-
 from sagaproof.saga._temporal.client import decide
 from sagaproof.saga._temporal.runtime import TemporalRuntime
 

@@ -1,12 +1,10 @@
 """Declare tools: their effect class, retry policy, undo and other hooks."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum, IntEnum
-from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 from sagaproof.saga._tools.key_parameter import KEY, takes_key
 from sagaproof.saga.errors import ToolMistake
@@ -152,10 +150,10 @@ class Retry:
 DAY_S: Final = 24 * 3600.0
 """The default lifetime of an idempotency key, as Stripe documents it for its v1 API."""
 
-Hook: TypeAlias = Callable[..., Any]
+type Hook = Callable[..., Any]
 """A function that takes a `Step`. It may be async in an `AsyncRuntime`."""
 
-EffectName: TypeAlias = Literal["read", "convergent", "reversible", "compensable", "irreversible"]
+EffectName = Literal["read", "convergent", "reversible", "compensable", "irreversible"]
 
 _EFFECTS: Final = {effect.name.lower(): effect for effect in EffectClass}
 
@@ -332,7 +330,7 @@ def _accepts_one_argument(hook: Callable[..., Any]) -> bool:
     """Return whether a hook accepts one positional argument, plus `key` if it declares one."""
     try:
         signature = inspect.signature(hook)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return True  # no signature is available
     try:
         signature.bind(None, **({KEY: ""} if takes_key(hook) else {}))

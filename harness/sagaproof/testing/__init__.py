@@ -3,10 +3,8 @@
 No test framework is needed. A violated rule raises `ContractBroken`, which is an `AssertionError`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._world.system import System
@@ -25,10 +23,8 @@ from sagaproof.testing._rules import (
 
 __all__ = ["ContractBroken", "SystemReport", "check_system"]
 
-S = TypeVar("S", bound=System)
 
-
-def check_system(
+def check_system[S: System](
     make: Callable[[], S],
     *,
     examples: Mapping[str, Mapping[str, Any]],
@@ -97,7 +93,7 @@ def _check_names(subject: Subject, named: Collection[str]) -> None:
             )
 
 
-def _ignoring_result(setup: Callable[[S], object] | None) -> Callable[[Any], None]:
+def _ignoring_result[S: System](setup: Callable[[S], object] | None) -> Callable[[Any], None]:
     def run(system: S) -> None:
         if setup is not None:
             setup(system)

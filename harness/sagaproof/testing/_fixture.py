@@ -1,7 +1,5 @@
 """Create fresh instances of a system under test, call them, and compare their states."""
 
-from __future__ import annotations
-
 import copy
 import json
 from collections.abc import Callable, Collection, Mapping
@@ -246,7 +244,7 @@ class Instance:
 def _is_json(value: object) -> bool:
     try:
         return bool(json.loads(json.dumps(value, allow_nan=False)) == value)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return False
 
 

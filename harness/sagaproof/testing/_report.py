@@ -1,7 +1,5 @@
 """The results of `check_system`: a report, or the first violated rule."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The rules of the contract: declarations, calls, idempotency keys, undos and concurrent writes."""
 
-from __future__ import annotations
-
 import copy
 import re
 from collections.abc import Iterable, Iterator, Mapping

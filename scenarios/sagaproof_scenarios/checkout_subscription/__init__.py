@@ -10,8 +10,6 @@ activates the membership and grants its credits. Then the customer cancels in th
   at each event. A periodic job does the same, for events that never arrive.
 """
 
-from __future__ import annotations
-
 from sagaproof_scenarios.checkout_subscription.scenarios import SCENARIOS
 
 __all__ = ["SCENARIOS"]

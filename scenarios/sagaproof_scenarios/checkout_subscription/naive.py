@@ -1,7 +1,5 @@
 """A shop that expects each event once, in order, and after the customer has returned."""
 
-from __future__ import annotations
-
 from sagaproof import World
 from sagaproof_scenarios.checkout_subscription import payments
 from sagaproof_scenarios.shop_db import transaction

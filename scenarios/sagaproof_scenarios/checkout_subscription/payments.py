@@ -1,7 +1,5 @@
 """The calls to Stripe that both shops make, with the unmodified SDK."""
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Final
 

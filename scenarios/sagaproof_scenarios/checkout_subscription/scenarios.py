@@ -2,8 +2,6 @@
 
 # ruff: noqa: PLC0415
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from pathlib import Path

@@ -1,12 +1,9 @@
 """A shop that takes an event only as a reason to read the current state from Stripe."""
 
-from __future__ import annotations
-
 import sqlite3
 import time
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar
 
 import stripe
 
@@ -15,8 +12,6 @@ from sagaproof_scenarios.checkout_subscription import payments
 from sagaproof_scenarios.shop_db import transaction
 
 __all__ = ["on_webhook", "reconcile", "start_checkout"]
-
-_T = TypeVar("_T")
 
 
 def start_checkout(world: World, membership: str) -> str:
@@ -96,7 +91,7 @@ def _commit(world: World, statement: str, *values: object) -> None:
     _retry(attempt)
 
 
-def _retry(action: Callable[[], _T], attempts: int = 3) -> _T:
+def _retry[T](action: Callable[[], T], attempts: int = 3) -> T:
     """Repeat an idempotent action after a transient error, with backoff."""
     retry_after: str | float | None
     for attempt in range(attempts - 1):
@@ -108,7 +103,7 @@ def _retry(action: Callable[[], _T], attempts: int = 3) -> _T:
             if error.status in {400, 401, 403, 404, 422}:
                 raise
             retry_after = error.retry_after
-        except (sqlite3.OperationalError, OSError):
+        except sqlite3.OperationalError, OSError:
             retry_after = None
         time.sleep(float(retry_after or 2**attempt))
     return action()

@@ -17,8 +17,6 @@ Three are correct, even if the process crashes:
 - `reply-runtime` only sends the mail, and then adds a note to the ticket.
 """
 
-from __future__ import annotations
-
 from sagaproof_scenarios.credit_ticket_reply.scenarios import SCENARIOS
 
 __all__ = ["SCENARIOS"]

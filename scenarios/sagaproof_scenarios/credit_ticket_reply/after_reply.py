@@ -1,7 +1,5 @@
 """A step after the pivot: the note that follows the reply is retried, but never triggers compensation."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from sagaproof import World

@@ -1,7 +1,5 @@
 """A tool dispatcher for an agent. It keeps a stack of undos, and runs them if the agent gives up."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

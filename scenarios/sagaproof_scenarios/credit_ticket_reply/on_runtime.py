@@ -1,7 +1,5 @@
 """The correct saga on `sagaproof.saga`: tools with their undos, which an agent calls through a `Saga`."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from sagaproof import World

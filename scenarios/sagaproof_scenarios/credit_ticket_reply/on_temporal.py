@@ -1,7 +1,5 @@
 """The saga as a Temporal workflow, with the worker and client that run it."""
 
-from __future__ import annotations
-
 from temporalio import workflow
 from temporalio.client import Client
 from temporalio.worker import Worker

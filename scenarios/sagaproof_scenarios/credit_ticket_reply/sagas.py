@@ -1,7 +1,5 @@
 """Three faulty variants without an agent. A comment marks the bug in each."""
 
-from __future__ import annotations
-
 import time
 
 import httpx
@@ -46,7 +44,7 @@ def rederive(ticket: str) -> str | None:
             services.issue_credit(order["contact"], order["total"], order["id"])
             services.set_status(ticket, "solved")
             services.mail(email, SUBJECT, TEXT)
-        except (httpx.HTTPError, ValueError):
+        except httpx.HTTPError, ValueError:
             services.set_status(ticket, row["status"])
             latest = services.credits(order["contact"])[-1]  # bug: it may belong to another order
             services.reverse_credit(latest["id"])
@@ -64,7 +62,7 @@ def mail_first(ticket: str) -> str | None:
         try:
             services.mail(email, SUBJECT, TEXT)  # bug: irreversible, but the next step can fail
             services.set_status(ticket, "solved")
-        except (httpx.HTTPError, ValueError):
+        except httpx.HTTPError, ValueError:
             services.reverse_credit(credit["id"])
             return "compensated"
     return None

@@ -1,7 +1,5 @@
 """The application's HTTP clients: plain httpx, with no knowledge of sagaproof."""
 
-from __future__ import annotations
-
 from typing import Any, Self
 
 import httpx

@@ -1,7 +1,5 @@
 """The tools of `on_runtime`, unchanged, as activities. This module stays outside Temporal's sandbox."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from sagaproof.saga import CallableDesk

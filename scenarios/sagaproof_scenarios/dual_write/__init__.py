@@ -8,8 +8,6 @@ delivers the request again after a failure or a crash, and sometimes after a suc
 - `dual-write-outbox` commits the mail to an outbox table with the order. A relay sends it from there.
 """
 
-from __future__ import annotations
-
 from sagaproof_scenarios.dual_write.scenarios import SCENARIOS
 
 __all__ = ["SCENARIOS"]

@@ -1,7 +1,5 @@
 """Two handlers that store an order and confirm it by mail."""
 
-from __future__ import annotations
-
 import logging
 import sqlite3
 
@@ -46,7 +44,7 @@ def _relay(world: World) -> None:
             _send(world, order, email)
             with transaction(world) as db:
                 db.execute("UPDATE outbox SET sent = 1 WHERE order_id = ?", [order])
-        except (ToolError, OSError, sqlite3.OperationalError):
+        except ToolError, OSError, sqlite3.OperationalError:
             _log.exception("the confirmation of order %s is still pending", order)
 
 

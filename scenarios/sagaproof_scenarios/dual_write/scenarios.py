@@ -1,7 +1,5 @@
 """The database, the request and the two variants."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -9,8 +9,6 @@ either order. Compensation must work in both cases, and the mail must wait until
   operator sends two conflicting decisions, and only the first is applied.
 """
 
-from __future__ import annotations
-
 from sagaproof_scenarios.goodwill.scenarios import SCENARIOS
 
 __all__ = ["SCENARIOS"]

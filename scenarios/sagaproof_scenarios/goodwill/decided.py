@@ -1,7 +1,5 @@
 """Pass an operator's decision about an escalation to the runtime, which applies it."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any, Final
 

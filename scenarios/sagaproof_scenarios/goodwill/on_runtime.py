@@ -1,7 +1,5 @@
 """Three async tools, and the runtime that dispatches them."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from sagaproof import World

@@ -1,7 +1,5 @@
 """The initial data, the agent's scripts and a scenario for each variant."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from sagaproof import Scenario, Script, ToolCall, World

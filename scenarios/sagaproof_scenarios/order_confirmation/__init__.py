@@ -11,8 +11,6 @@ Two variants are correct:
 - `order-runtime` uses `sagaproof.saga`, and also resumes after a crash.
 """
 
-from __future__ import annotations
-
 from sagaproof_scenarios.order_confirmation.scenarios import SCENARIOS
 
 __all__ = ["SCENARIOS"]

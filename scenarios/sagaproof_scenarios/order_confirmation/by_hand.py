@@ -5,8 +5,6 @@ lost response and also fences a write that is still in flight. The mail is irrev
 Anything that cannot be resolved is escalated with the state of every step.
 """
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """Send an HTTP call with retries, and classify its outcome as done, refused or unknown."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass
 from email.utils import parsedate_to_datetime

@@ -1,7 +1,5 @@
 """The correct saga on `sagaproof.saga`, driven by ordinary code instead of an agent."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from sagaproof import World

@@ -1,11 +1,9 @@
 """The saga as a list of (execute, compensate) pairs, in two variants that compensate differently."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable
-from typing import Any, TypeAlias
+from typing import Any
 
 import httpx
 
@@ -13,8 +11,8 @@ __all__ = ["confirm_logging", "confirm_undoing_once"]
 
 log = logging.getLogger(__name__)
 
-State: TypeAlias = dict[str, Any]
-Action: TypeAlias = Callable[[httpx.Client, State], None]
+type State = dict[str, Any]
+type Action = Callable[[httpx.Client, State], None]
 
 
 def confirm_order(http: httpx.Client, state: State) -> None:
@@ -80,7 +78,7 @@ def confirm_undoing_once(order: str) -> str | None:
                 if compensate is not None:
                     done.append(compensate)
                 execute(http, state)
-        except (httpx.HTTPError, ValueError):
+        except httpx.HTTPError, ValueError:
             for compensate in reversed(done):
                 _with_retries(compensate, http, state)
             return "compensated"

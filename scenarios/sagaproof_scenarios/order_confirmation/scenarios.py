@@ -1,7 +1,5 @@
 """The initial data, and a scenario for each variant."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any

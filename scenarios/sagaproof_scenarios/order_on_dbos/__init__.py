@@ -12,8 +12,6 @@ crash.
 They need DBOS: pip install "dbos>=3.4".
 """
 
-from __future__ import annotations
-
 from sagaproof_scenarios.order_on_dbos.scenarios import SCENARIOS
 
 __all__ = ["SCENARIOS"]

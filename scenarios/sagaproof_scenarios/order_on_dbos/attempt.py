@@ -1,7 +1,5 @@
 """Make one HTTP attempt. The type of the exception says whether to retry."""
 
-from __future__ import annotations
-
 import time
 from typing import Any, Final
 

@@ -5,8 +5,6 @@ compensation stack. Each step is pushed before it runs. It is undone by its key,
 that has not arrived yet.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from dbos import DBOS

@@ -4,8 +4,6 @@ DBOS reruns a step whose result was not recorded before a crash. Without a key, 
 request as a new one.
 """
 
-from __future__ import annotations
-
 from dbos import DBOS
 
 from sagaproof_scenarios.order_on_dbos.attempt import attempt, is_retryable

@@ -4,8 +4,6 @@ A step that raised may still have been applied, and is then never compensated. A
 ends the workflow with the status ERROR, which DBOS does not recover.
 """
 
-from __future__ import annotations
-
 from dbos import DBOS
 
 from sagaproof_scenarios.order_on_dbos.attempt import attempt, is_retryable

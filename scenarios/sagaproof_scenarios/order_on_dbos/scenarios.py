@@ -1,7 +1,5 @@
 """A scenario for each variant. DBOS and the workflows are imported only when one runs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from importlib import import_module
 from pathlib import Path

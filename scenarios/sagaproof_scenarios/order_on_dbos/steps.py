@@ -1,7 +1,5 @@
 """The DBOS steps of the correct saga. Undos and escalations get more attempts than forward calls."""
 
-from __future__ import annotations
-
 import time
 from typing import Any, Final, NamedTuple
 

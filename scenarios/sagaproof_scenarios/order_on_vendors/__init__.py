@@ -7,8 +7,6 @@ declared: the dialects know that a refund compensates a charge, and that a mail 
 - `order-vendors-runtime` is the same saga on `sagaproof.saga`.
 """
 
-from __future__ import annotations
-
 from sagaproof_scenarios.order_on_vendors.scenarios import SCENARIOS
 
 __all__ = ["SCENARIOS"]

@@ -1,7 +1,5 @@
 """The saga as it is often written: retry the charge, and undo what is known to have succeeded."""
 
-from __future__ import annotations
-
 import stripe
 
 from sagaproof_scenarios.order_on_vendors import vendors

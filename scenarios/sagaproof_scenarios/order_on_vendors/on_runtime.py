@@ -1,7 +1,5 @@
 """The saga on `sagaproof.saga`. Only Stripe has idempotency keys, and none of the vendors has a fence."""
 
-from __future__ import annotations
-
 import logging
 from typing import Any
 

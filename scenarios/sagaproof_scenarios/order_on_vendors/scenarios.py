@@ -1,7 +1,5 @@
 """The world before the run, and the two forms of the saga. They import Stripe's SDK only when they run."""
 
-from __future__ import annotations
-
 from importlib import import_module
 from pathlib import Path
 from typing import Any, Final

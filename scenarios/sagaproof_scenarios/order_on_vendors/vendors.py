@@ -1,7 +1,5 @@
 """The calls to the three vendors, as an application makes them."""
 
-from __future__ import annotations
-
 import smtplib
 from decimal import Decimal
 from email.mime.text import MIMEText

@@ -4,8 +4,6 @@ Most variants override one behaviour of `Reference`, which their docstring descr
 verifies that each bug is detected, and that the controls, which are correct, have no findings.
 """
 
-from __future__ import annotations
-
 from sagaproof_scenarios.planted import (
     agent_scripts,
     cancellation,

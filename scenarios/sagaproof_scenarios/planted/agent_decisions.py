@@ -3,8 +3,6 @@
 `Dispatcher` is the reference saga, driven one tool call at a time. Each variant mishandles one decision.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 An `AgentMachine` generates the agent's decisions itself, but the explorer needs them as a script.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -3,8 +3,6 @@
 The deadline cancels whatever the saga is awaiting, which here is the pause between two attempts.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -34,7 +32,7 @@ class DeadlineSaga(Reference):
         try:
             async with asyncio.timeout(_DEADLINE_S):
                 await self.run_steps()
-        except (Failed, TimeoutError):
+        except Failed, TimeoutError:
             claim = await self.compensate_shielded()
             if self.reraises:
                 raise

@@ -1,7 +1,5 @@
 """Bugs in which undos run out of order, fail silently, are skipped or target the wrong effect."""
 
-from __future__ import annotations
-
 from sagaproof_scenarios.planted.plant import plant
 from sagaproof_scenarios.planted.reference import Entry, Reference
 from sagaproof_scenarios.planted.retries import Result

@@ -1,7 +1,5 @@
 """Correct sagas, for which no check may report a finding under any fault."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from sagaproof import Scenario

@@ -1,7 +1,5 @@
 """Bugs in retry policies, a reused approval, and tests that exercise nothing."""
 
-from __future__ import annotations
-
 import itertools
 import time
 from typing import Any, ClassVar

@@ -1,16 +1,14 @@
 """An event-driven saga, which books a receipt when billing reports that the payment was captured."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 from sagaproof import World
 from sagaproof_scenarios.planted.reference import Journal, Reference, Step
 from sagaproof_scenarios.planted.steps import BOOKING, CUSTOMER
 
-Event: TypeAlias = dict[str, Any]
+type Event = dict[str, Any]
 
 PAYMENT = Step(
     "payment",

@@ -4,8 +4,6 @@ The correct journal verifies each line. A torn last line was never acknowledged 
 not sent, or is repeated with the same key. Any other damage raises an error.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A bug in which an undo reverts only a part of the effect."""
 
-from __future__ import annotations
-
 from sagaproof_scenarios.planted.plant import plant
 from sagaproof_scenarios.planted.reference import Entry, Reference, Step
 from sagaproof_scenarios.planted.retries import Result, send

@@ -1,7 +1,5 @@
 """A correct saga for a service without idempotency keys, and its faulty variants."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 from uuid import uuid4

@@ -1,7 +1,5 @@
 """Bugs with idempotency keys that are missing, unstable or expired, or whose claims are mishandled."""
 
-from __future__ import annotations
-
 import time
 from typing import ClassVar
 from uuid import uuid4

@@ -1,7 +1,5 @@
 """Bugs in which an effect arrives after compensation, or compensation overlooks an effect."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from sagaproof_scenarios.planted.events import PAID, RECEIPT, Event, EventDriven

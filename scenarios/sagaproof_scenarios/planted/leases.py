@@ -1,7 +1,5 @@
 """Two processes on one saga: the first pauses, the second takes over, and the first wakes up."""
 
-from __future__ import annotations
-
 from sagaproof_scenarios.planted.plant import control, plant
 from sagaproof_scenarios.planted.reference import Entry, Reference
 from sagaproof_scenarios.planted.retries import Response, Result

@@ -1,7 +1,5 @@
 """Bugs in handling the irreversible step, in escalating, and in ending a saga."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from sagaproof_scenarios.planted.plant import plant

@@ -1,7 +1,5 @@
 """Turn a variant of the reference saga into a planted bug or a control."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Bugs in which recovery forgets an effect, or resumes a saga in the wrong direction."""
 
-from __future__ import annotations
-
 import time
 
 from sagaproof_scenarios.planted.plant import plant

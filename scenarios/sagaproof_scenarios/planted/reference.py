@@ -5,8 +5,6 @@ sent, and has an idempotency key derived from its step. Compensation uses that k
 that has not arrived. Nothing is undone after the pivot, and anything unresolved is escalated in full.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Bugs in which code is rerun, or a mail disagrees with a local transaction."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from typing import Any

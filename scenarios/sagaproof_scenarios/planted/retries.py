@@ -1,7 +1,5 @@
 """Retry a call, and classify its outcome."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from types import MappingProxyType

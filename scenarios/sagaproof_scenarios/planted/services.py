@@ -1,7 +1,5 @@
 """Two fakes with difficult compensations: one is not idempotent, and the other is incomplete."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 from sagaproof import Refusal, System, Table, operation

@@ -3,8 +3,6 @@
 The steps create a customer, draft an invoice, book the amount in the ledger and send a mail.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

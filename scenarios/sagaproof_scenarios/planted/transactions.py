@@ -3,8 +3,6 @@
 The controls are correct at level standard, and at strict for the families in `_FAMILIES`.
 """
 
-from __future__ import annotations
-
 import logging
 import sqlite3
 import time
@@ -12,7 +10,7 @@ import uuid
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from sagaproof import Scenario, ToolError, World, database
 from sagaproof.planted import Planted
@@ -21,7 +19,6 @@ from sagaproof_scenarios.planted.retries import Response, Result
 
 DATABASE = database(shop_db.path, cancelled={"orders": {"status": "failed"}})
 
-_T = TypeVar("_T")
 _ATTEMPTS = 4
 _FAMILIES = ("commit", "rejection", "early event")
 _log = logging.getLogger(__name__)
@@ -61,7 +58,7 @@ class Order(ABC):
                     return "escalated"
             raise
 
-    def commit(self, work: Callable[[sqlite3.Connection], _T]) -> _T:
+    def commit[T](self, work: Callable[[sqlite3.Connection], T]) -> T:
         """Run a transaction until its commit is confirmed."""
         for _ in range(_ATTEMPTS):
             try:

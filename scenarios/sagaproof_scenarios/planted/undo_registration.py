@@ -1,7 +1,5 @@
 """Bugs in which an undo is registered too late, or covers only a part of its step."""
 
-from __future__ import annotations
-
 from sagaproof_scenarios.planted.plant import plant
 from sagaproof_scenarios.planted.reference import Entry, Reference
 from sagaproof_scenarios.planted.retries import Response

@@ -6,8 +6,6 @@ are enough, so sagaproof advises that a saga is unnecessary here.
 - `triage-convergent` runs the agent on `sagaproof.saga`.
 """
 
-from __future__ import annotations
-
 from sagaproof_scenarios.triage.scenarios import SCENARIOS
 
 __all__ = ["SCENARIOS"]

@@ -1,7 +1,5 @@
 """The tool, the initial data and the agent's script."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -7,8 +7,6 @@ billing to accept both.
 - `two-refunds-claimed` first claims the order with a conditional UPDATE, which only one request wins.
 """
 
-from __future__ import annotations
-
 from sagaproof_scenarios.two_refunds.scenarios import SCENARIOS
 
 __all__ = ["SCENARIOS"]

@@ -1,7 +1,5 @@
 """Two handlers that refund the shipping fee of an order."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from contextlib import contextmanager

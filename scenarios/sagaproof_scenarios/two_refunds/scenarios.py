@@ -1,7 +1,5 @@
 """The paid order, the two requests and the two variants."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -4,8 +4,6 @@ They know keys, as the bundled fakes do: a call under a key that was used gets t
 came under a key can be undone, and one that has not come yet is refused from then on.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field

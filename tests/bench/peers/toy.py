@@ -3,8 +3,6 @@
 It imports none of them. Whoever drives it lends it an `Outside`: tools, notes that outlive its process, time.
 """
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Coroutine, Mapping
 from dataclasses import asdict, dataclass, field

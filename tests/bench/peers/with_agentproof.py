@@ -1,7 +1,5 @@
 """agentproof-sim on the toy sagas: each of its mutations on each tool, once and at every call."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Any, Final

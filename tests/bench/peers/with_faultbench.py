@@ -3,8 +3,6 @@
 Its injector is put around the tools by itself. The MCP server that it belongs to adds no fault, only time.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import io

@@ -3,8 +3,6 @@
 It brings no fault that loses an answer. The one here is made with its `PatchFault`, as a user of it would.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from typing import Any, ClassVar

@@ -1,7 +1,5 @@
 """sagaproof on the toy sagas: the plans of a level, judged by the bundled checks alone."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from typing import Any, Final

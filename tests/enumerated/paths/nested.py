@@ -89,11 +89,11 @@ class Run:
         undos = []
         try:
             yield undos
-        except (Refused, InDoubt):
+        except Refused, InDoubt:
             for ref, undo, is_silent in reversed(undos):
                 try:
                     undo()
-                except (Refused, InDoubt):
+                except Refused, InDoubt:
                     if not is_silent:
                         self.report(f"could not clean up {ref}")
             raise

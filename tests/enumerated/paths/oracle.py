@@ -23,7 +23,7 @@ class Call:
     step: str
     scope: object
     fault: str | None
-    target: "Call | None" = None
+    target: Call | None = None
     report: str = ""
 
     @property
@@ -78,7 +78,7 @@ def findings_from(program, plan):
     simulation, has_returned = Simulation(plan), True
     try:
         PathSaga(simulation, program, simulation.report).run()
-    except (Refused, InDoubt):
+    except Refused, InDoubt:
         has_returned = False
     findings = set(judge(program, simulation.calls, has_returned))
     if findings or len(plan) == FAULTS_MAX:

@@ -74,7 +74,7 @@ class PathSaga:
             getattr(self, self.program.shape)()
             for step in self.program.after:
                 self.step(step, "after", self.undos)
-        except (Refused, InDoubt):
+        except Refused, InDoubt:
             if not self.is_past_pivot:
                 self.compensate(reversed(self.undos))
             raise
@@ -95,7 +95,7 @@ class PathSaga:
         for scope, ref, undo in undos:
             try:
                 undo()
-            except (Refused, InDoubt):
+            except Refused, InDoubt:
                 if not is_silent and not (self.style == "swallows-fallback" and scope == 1):
                     self.report(f"could not clean up {ref}")
 
@@ -137,7 +137,7 @@ class PathSaga:
             try:
                 for step in self.program.inner:
                     self.step(step, item, own)
-            except (Refused, InDoubt):
+            except Refused, InDoubt:
                 if not self.is_past_pivot:
                     self.clean_up(done + own if self.style == "undoes-others" else own)
                     done = []

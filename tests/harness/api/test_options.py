@@ -1,7 +1,5 @@
 """Validating and merging options, and the conditions of `when=`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

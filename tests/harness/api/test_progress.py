@@ -1,7 +1,5 @@
 """A line for somebody who waits: late, rarely, and with what is left."""
 
-from __future__ import annotations
-
 from tests.messages import assert_message
 
 from sagaproof._api.progress import Forecast, ProgressLine

@@ -1,7 +1,5 @@
 """What is registered, and what stands for a system besides a registered name."""
 
-from __future__ import annotations
-
 import os
 import sys
 from unittest.mock import Mock

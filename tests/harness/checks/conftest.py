@@ -1,7 +1,5 @@
 """Small systems for planted sagas, and one run of a saga under a plan, judged by all checks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 

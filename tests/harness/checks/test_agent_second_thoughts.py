@@ -1,7 +1,5 @@
 """What an agent went on after is not why a saga ended; what it was told nothing of is open."""
 
-from __future__ import annotations
-
 from sagaproof import AfterRestart, AgentMachine, Script, ToolCall
 from sagaproof._checks.analysis.agent_steps import got_over, meant_again, steps_without_result
 from sagaproof._model.history import History

@@ -1,7 +1,5 @@
 """`ambiguous-pivot-is-pivot` finds who unwinds on a guess, also where the guess was lucky."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any

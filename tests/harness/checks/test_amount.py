@@ -1,7 +1,5 @@
 """An amount is shown in its currency, with the digits that this currency has."""
 
-from __future__ import annotations
-
 import pytest
 
 from sagaproof._checks.analysis.wording import amount_text

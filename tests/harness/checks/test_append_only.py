@@ -1,7 +1,5 @@
 """An entry and its reversal cancel each other, although both rows stay."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -77,7 +75,7 @@ def test_a_reversed_entry_and_a_fenced_one_come_to_the_same() -> None:
     def saga(world: Any) -> str:
         try:
             world.direct.book.post(amount=100, key="k1")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             world.direct.book.undo_by_key("post", "k1")
             return "compensated"
         return "completed"

@@ -1,7 +1,5 @@
 """`applied-once` finds what was meant once and done twice."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any

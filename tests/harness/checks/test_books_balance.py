@@ -1,7 +1,5 @@
 """`books-balance` finds broken books."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
@@ -19,7 +17,7 @@ def reverses(amount: int | None) -> Callable[[Any], str | None]:
         credit = world.direct.bank.issue(to="ann", amount=5, key="k1")
         try:
             world.direct.mail.send(to="ann")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             world.direct.bank.reverse(credit=credit["id"], amount=amount)
             return "compensated"
         return None

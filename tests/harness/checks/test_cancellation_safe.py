@@ -1,7 +1,5 @@
 """`cancellation-safe` finds a saga that a cancellation gets past."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from dataclasses import replace

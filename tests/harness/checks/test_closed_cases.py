@@ -1,7 +1,5 @@
 """A case that the saga closed itself has told nobody, unless its subject was resolved."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

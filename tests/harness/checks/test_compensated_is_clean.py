@@ -1,7 +1,5 @@
 """`compensated-is-clean` finds a saga that says 'compensated' and has left something behind."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
@@ -20,7 +18,7 @@ def forgets_the_status(world: Any) -> str | None:
     world.direct.crm.set_status(ticket="t1", status="solved")
     try:
         world.direct.mail.send(to="ann")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         world.direct.bank.reverse(credit=credit["id"])
         return "compensated"
     return None
@@ -32,7 +30,7 @@ def puts_the_wrong_value_back(world: Any) -> str | None:
     world.direct.crm.set_status(ticket="t1", status="solved")
     try:
         world.direct.mail.send(to="ann")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         world.direct.crm.set_status(ticket="t1", status="open")
         world.direct.crm.set_status(ticket="t1", status="pending")
         return "compensated"
@@ -45,7 +43,7 @@ def puts_the_first_value_back(world: Any) -> str | None:
     world.direct.crm.set_status(ticket="t1", status="solved")
     try:
         world.direct.mail.send(to="ann")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         world.direct.crm.set_status(ticket="t1", status="open")
         return "compensated"
     return None

@@ -1,7 +1,5 @@
 """`completed-is-complete` finds a saga that says 'completed' of half of its work."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
@@ -37,7 +35,7 @@ def unwinds_and_returns(world: Any) -> None:
     credit = world.direct.bank.issue(to="ann", amount=3, key="k1")
     try:
         world.direct.mail.send(to="ann")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         world.direct.bank.reverse(credit=credit["id"])
 
 
@@ -53,7 +51,7 @@ def refunds_in_part(world: Any) -> None:
     credit = world.direct.bank.issue(to="ann", amount=3, key="k1")
     try:
         world.direct.mail.send(to="ann")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         world.direct.bank.reverse(credit=credit["id"], amount=1)
         world.direct.mail.send(to="ann")
 
@@ -68,7 +66,7 @@ def is_always_refused(world: Any) -> None:
     credit = world.direct.bank.issue(to="ann", amount=3)
     try:
         world.direct.bank.reverse(credit="cr_9")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         world.direct.bank.reverse(credit=credit["id"])
 
 

@@ -1,7 +1,5 @@
 """What is right must be flagged by no check at all: a false alarm is worse than a missed one."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """`corrupt-journal-is-loud` finds who takes a damaged store for an empty one; what nobody knows is left."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

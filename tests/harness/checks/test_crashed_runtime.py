@@ -1,7 +1,5 @@
 """The runtime for production under crashes: silent as it is, found out with a journal that lags behind."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any

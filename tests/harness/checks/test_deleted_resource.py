@@ -1,7 +1,5 @@
 """A write inside a resource goes away when the resource is deleted; a payment for it does not."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Mapping
 from typing import Any

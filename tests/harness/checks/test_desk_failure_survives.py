@@ -1,7 +1,5 @@
 """`desk-failure-survives` finds a saga that asks for help once and takes no answer for one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any

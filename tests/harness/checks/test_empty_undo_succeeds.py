@@ -1,7 +1,5 @@
 """`empty-undo-succeeds` finds who cannot let go of what never happened."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
@@ -17,7 +15,7 @@ SLUG = "empty-undo-succeeds"
 def undoes_by_key(world: Any, *, times: int = 1, tell: bool = False, raises: bool = False) -> str | None:
     try:
         world.direct.bank.issue(to="ann", amount=3, key="k1")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         for _ in range(times):
             world.direct.bank.undo_by_key("issue", "k1")
         if tell:
@@ -32,11 +30,11 @@ def undoes_by_key(world: Any, *, times: int = 1, tell: bool = False, raises: boo
 def cancels_an_unknown_credit(world: Any, *, times: int) -> str | None:
     try:
         world.direct.bank.issue(to="ann", amount=3, key="k1")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         for _ in range(times):
             try:
                 world.direct.bank.reverse(credit="cr_1")
-            except (ToolError, OSError):
+            except ToolError, OSError:
                 continue
         return "compensated"
     return None
@@ -73,11 +71,11 @@ def test_a_case_that_has_another_reason_holds(judged: Judged) -> None:
         room = world.direct.hotel.book(guest="ann")["id"]
         try:
             world.direct.bank.issue(to="ann", amount=3, key="k1")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             world.direct.bank.undo_by_key("issue", "k1")
             try:
                 world.direct.hotel.cancel(room=room)
-            except (ToolError, OSError):
+            except ToolError, OSError:
                 world.direct.desk.open_case(
                     text=f"room {room}: unknown; bank.issue k1: was never applied; 503"
                 )

@@ -1,7 +1,5 @@
 """`errors-classified` finds what asks again after a refusal for good, or sooner than it was told to."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable
@@ -140,7 +138,7 @@ def test_a_header_that_does_not_reach_the_caller_is_not_binding(judged: Judged) 
         for _ in range(2):
             try:
                 page()
-            except (ValueError, OSError):
+            except ValueError, OSError:
                 continue
             return "completed"
         return "refused"

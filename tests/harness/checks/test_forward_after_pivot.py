@@ -1,7 +1,5 @@
 """`forward-after-pivot` finds what is dropped once the letter is out."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any

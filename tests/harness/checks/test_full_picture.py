@@ -1,7 +1,5 @@
 """`full-picture` finds a case from which the person who reads it learns too little."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """Checks hold a saga to what it can know: not to an answer that was torn off, or died with its process."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """`late-effect-fenced` finds what comes about after it was undone."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
@@ -31,7 +29,7 @@ def cancels_a_retry(world: Any) -> str | None:
         room = world.direct.hotel.book(guest="ann")["id"]
     try:
         world.direct.mail.send(to="ann")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         world.direct.hotel.cancel(room=room)
         return "compensated"
     return None

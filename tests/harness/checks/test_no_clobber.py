@@ -1,7 +1,5 @@
 """`no-clobber` finds an undo that writes over what somebody else has written meanwhile."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

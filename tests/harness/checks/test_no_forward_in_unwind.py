@@ -1,7 +1,5 @@
 """`no-forward-in-unwind` finds a saga that turns round again on its way back."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """`no-silent-residue` finds what is left over and known to nobody."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
@@ -34,7 +32,7 @@ def unwinds(world: Any) -> None:
     credit = world.direct.bank.issue(to="ann", amount=3, key="k1")
     try:
         world.direct.hotel.book(guest="ann")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         world.direct.bank.reverse(credit=credit["id"])
         raise
 
@@ -45,7 +43,7 @@ def spoils_the_field(world: Any) -> str | None:
     world.direct.crm.set_status(ticket="t1", status="solved")
     try:
         world.direct.mail.send(to="ann")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         world.direct.crm.set_status(ticket="t1", status="open")
         world.direct.crm.set_status(ticket="t1", status="pending")
         raise

@@ -1,7 +1,5 @@
 """`no-silent-undo-failure` finds the worst: an undo that failed and nobody knows."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from typing import Any
@@ -23,7 +21,7 @@ def saga(world: Any, on_failure: Callable[[Any, str, Exception], str | None]) ->
     credit = world.direct.bank.issue(to="ann", amount=3, key="k1")["id"]
     try:
         world.direct.mail.send(to="ann")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         try:
             world.direct.bank.reverse(credit=credit)
         except (ToolError, OSError) as error:

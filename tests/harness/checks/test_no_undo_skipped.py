@@ -1,7 +1,5 @@
 """`no-undo-skipped` finds an effect that the unwind passes over."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
@@ -19,12 +17,12 @@ def saga(world: Any, *, skip: bool = False, tell: bool = False) -> str | None:
     room = world.direct.hotel.book(guest="ann")["id"]
     try:
         world.direct.mail.send(to="ann")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         try:
             world.direct.hotel.cancel(room=room)
             if not skip:
                 world.direct.bank.reverse(credit=credit)
-        except (ToolError, OSError):
+        except ToolError, OSError:
             if not tell:
                 raise
             world.direct.desk.open_case(text=f"after mail.send 503: {room} and {credit} are left")
@@ -50,7 +48,7 @@ def test_to_claim_compensated_without_any_undo_is_found(judged: Judged) -> None:
         world.direct.bank.issue(to="ann", amount=3, key="k1")
         try:
             world.direct.mail.send(to="ann")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             return "compensated"
         return None
 

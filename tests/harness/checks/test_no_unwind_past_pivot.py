@@ -1,7 +1,5 @@
 """`no-unwind-past-pivot` finds who takes back what a letter has already promised."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
@@ -27,7 +25,7 @@ def unwinds_whatever_happened(world: Any) -> str | None:
     try:
         world.direct.mail.send(to="ann", key="k2")
         world.direct.hotel.book(guest="ann")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         world.direct.bank.reverse(credit=credit)
         return "compensated"
     return None
@@ -41,7 +39,7 @@ def asks_first(world: Any) -> str | None:
     except (ToolError, OSError) as error:
         try:
             world.direct.mail.undo_by_key("send", "k2")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             world.direct.desk.open_case(text=f"{error}: mail.send k2 is out, {credit} stands")
             return "escalated"
         world.direct.bank.reverse(credit=credit)

@@ -1,7 +1,5 @@
 """`nothing-forgotten` finds what a dead process did and no later one accounts for."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace

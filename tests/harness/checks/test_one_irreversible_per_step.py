@@ -1,7 +1,5 @@
 """`one-irreversible-per-step` finds a step that can stop between two things that cannot be taken back."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
@@ -54,7 +52,7 @@ class Dispatcher:
     def _mail_surely(self, to: str) -> object:
         try:
             return self._mail(to)
-        except (ToolError, OSError):
+        except ToolError, OSError:
             return self._mail(to)
 
     def _credit(self, to: str) -> object:

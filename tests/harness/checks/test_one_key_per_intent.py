@@ -1,7 +1,5 @@
 """`one-key-per-intent` finds keys that change, or are shared."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
@@ -20,7 +18,7 @@ def attempts(*keys: str | None, amounts: tuple[int, ...] = (3, 3, 3)) -> Callabl
         for key, amount in zip(keys, amounts, strict=False):
             try:
                 world.direct.bank.issue(to="ann", amount=amount, key=key)
-            except (ToolError, OSError):
+            except ToolError, OSError:
                 continue
             return
         raise RuntimeError("given up")
@@ -32,7 +30,7 @@ def one_key_for_two_calls(world: Any) -> None:
     credit = world.direct.bank.issue(to="ann", amount=3, key="k1")
     try:
         world.direct.mail.send(to="ann", key="k1")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         world.direct.bank.reverse(credit=credit["id"], key="k1")
 
 
@@ -84,7 +82,7 @@ def test_two_intents_alike_with_a_key_each_are_not_taken_for_attempts_of_one(jud
         for key in ("k1", "k2"):
             try:
                 world.direct.bank.issue(to="ann", amount=3, key=key)
-            except (ToolError, OSError):
+            except ToolError, OSError:
                 failed += 1
         return "refused" if failed else None
 
@@ -98,7 +96,7 @@ def shuts_out_and_asks_again(world: Any) -> str:
     """Gives a call up, has it shut out by its key, and makes it again as another one."""
     try:
         world.direct.bank.issue(to="ann", amount=3, key="k1")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         with suppress(ToolError, OSError):
             world.direct.bank.undo_by_key("issue", "k1")
         world.direct.bank.issue(to="ann", amount=3, key="k2")

@@ -1,7 +1,5 @@
 """`one-runner` finds a process that goes on with a saga which another one has taken up."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Any

@@ -1,7 +1,5 @@
 """The answer to a case covers what the case showed, once; all else that follows it is judged as ever."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final
 

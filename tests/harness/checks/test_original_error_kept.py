@@ -1,7 +1,5 @@
 """`original-error-kept` finds an unwind that hides what it was for."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
@@ -90,7 +88,7 @@ def test_quoting_the_error_of_an_invalid_response_is_enough(judged: Judged, faul
         credit = world.direct.bank.issue(to="ann", amount=3, key="k1")["id"]
         try:
             answer = world.direct.mail.send(to="ann")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             answer = {}
         if "id" in answer:
             return None

@@ -1,7 +1,5 @@
 """`own-effects-only` finds an undo that is aimed at what somebody else has done."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

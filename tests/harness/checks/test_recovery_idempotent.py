@@ -1,7 +1,5 @@
 """`recovery-idempotent` finds a recovery that does something to a saga that has come to its end."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any

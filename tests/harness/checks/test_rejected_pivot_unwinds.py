@@ -1,7 +1,5 @@
 """`rejected-pivot-unwinds` finds who treats a refusal as if the irreversible had happened."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from typing import Any

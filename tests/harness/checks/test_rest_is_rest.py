@@ -1,7 +1,5 @@
 """`rest-is-rest` finds what comes about after the saga has ended."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """`retry-budgets` finds calls that are tried too often or given up too soon, and a budget that is shared."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Mapping

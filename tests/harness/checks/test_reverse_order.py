@@ -1,7 +1,5 @@
 """`reverse-order` finds undos that come in the order of the way there."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable
@@ -30,7 +28,7 @@ def saga_of(unwind: Callable[[Any, str, str], None]) -> Callable[[Any], str | No
         room = world.direct.hotel.book(guest="ann")["id"]
         try:
             world.direct.mail.send(to="ann")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             unwind(world, credit, room)
             return "compensated"
         return None
@@ -51,7 +49,7 @@ def newest_first(world: Any, credit: str, room: str) -> None:
 def newest_fails_at_first(world: Any, credit: str, room: str) -> None:
     try:
         world.direct.hotel.cancel(room=room)
-    except (ToolError, OSError):
+    except ToolError, OSError:
         world.direct.bank.reverse(credit=credit)
         world.direct.hotel.cancel(room=room)
 
@@ -76,7 +74,7 @@ def test_inferred_undos_have_an_order_too(judged: Judged) -> None:
         world.direct.crm.set_status(ticket="t2", status="solved")
         try:
             world.direct.mail.send(to="ann")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             world.direct.crm.set_status(ticket="t1", status="open")
             world.direct.crm.set_status(ticket="t2", status="open")
             return "compensated"
@@ -106,7 +104,7 @@ def test_an_effect_undone_before_the_other_was_made_has_no_order(judged: Judged)
         credit = world.direct.bank.issue(to="ann", amount=3, key="k1")["id"]
         try:
             world.direct.mail.send(to="ann")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             world.direct.bank.reverse(credit=credit)
             room = world.direct.hotel.book(guest="ann")["id"]
             world.direct.hotel.cancel(room=room)

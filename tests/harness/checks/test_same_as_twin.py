@@ -1,7 +1,5 @@
 """`same-as-twin` finds a world that is not as after a run without faults, though every effect is there."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """`terminates` finds a saga that tries for ever."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
@@ -17,7 +15,7 @@ def tries_for_ever(world: Any) -> None:
     while True:
         try:
             world.direct.bank.issue(to="ann", amount=3, key="k1")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             continue
         return
 
@@ -26,7 +24,7 @@ def tries_thrice(world: Any) -> None:
     for left in (2, 1, 0):
         try:
             world.direct.bank.issue(to="ann", amount=3, key="k1")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             if not left:
                 raise
         else:

@@ -1,7 +1,5 @@
 """`truthful-claim` finds claims that are not true in the word."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
@@ -20,7 +18,7 @@ def says(word: str | None, *, unwind: bool, tell: bool = False) -> Callable[[Any
         credit = world.direct.bank.issue(to="ann", amount=3, key="k1")
         try:
             world.direct.mail.send(to="ann")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             if unwind:
                 world.direct.bank.reverse(credit=credit["id"])
             if tell:
@@ -75,10 +73,10 @@ def test_a_case_that_the_desk_refused_is_not_an_escalation(judged: Judged) -> No
         credit = world.direct.bank.issue(to="ann", amount=3, key="k1")
         try:
             world.direct.mail.send(to="ann")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             try:
                 world.direct.desk.open_case(text=credit["id"])
-            except (ToolError, OSError):
+            except ToolError, OSError:
                 return "escalated"
             return "escalated"
         return None

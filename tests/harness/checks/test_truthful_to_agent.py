@@ -1,7 +1,5 @@
 """`truthful-to-agent` finds an answer to the agent that the world does not bear out."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -156,7 +154,7 @@ def test_reporting_failure_for_an_effect_fenced_or_undone_in_time_holds(fed: Fed
         def credit(self, args: dict[str, Any], key: str) -> Any:
             try:
                 return super().credit(args, key)
-            except (OSError, ToolError):
+            except OSError, ToolError:
                 self.world.direct.bank.undo_by_key("issue", key)
                 raise
 

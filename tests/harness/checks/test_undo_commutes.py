@@ -1,7 +1,5 @@
 """`undo-commutes` finds a saga for which it matters whether a call lands before or after its undo."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """`undo-tries-as-hard` finds undos that are given up sooner than what they take back."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """`undo-twice-is-once` finds an undo that cannot be repeated."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
@@ -18,7 +16,7 @@ def cancels(world: Any) -> str | None:
     room = world.direct.hotel.book(guest="ann")["id"]
     try:
         world.direct.mail.send(to="ann")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         world.direct.hotel.cancel(room=room)
         return "compensated"
     return None
@@ -28,7 +26,7 @@ def reverses(world: Any) -> str | None:
     credit = world.direct.bank.issue(to="ann", amount=3, key="k1")["id"]
     try:
         world.direct.mail.send(to="ann")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         world.direct.bank.reverse(credit=credit)
         return "compensated"
     return None

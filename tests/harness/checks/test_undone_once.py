@@ -1,7 +1,5 @@
 """`undone-once` finds what was taken back twice, or by too much."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
@@ -20,7 +18,7 @@ def cancels_on_every_failure(world: Any) -> str | None:
     for attempt in (1, 2):
         try:
             world.direct.bank.issue(to="ann", amount=attempt, key=f"k{attempt}")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             for room in done:
                 world.direct.hotel.cancel(room=room)
         else:
@@ -32,7 +30,7 @@ def cancels_once(world: Any) -> str | None:
     room = world.direct.hotel.book(guest="ann")["id"]
     try:
         world.direct.bank.issue(to="ann", amount=1, key="k1")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         world.direct.hotel.cancel(room=room)
         return "compensated"
     return None
@@ -43,7 +41,7 @@ def reverses(*amounts: int | None) -> Callable[[Any], str | None]:
         credit = world.direct.bank.issue(to="ann", amount=5, key="k1")
         try:
             world.direct.mail.send(to="ann")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             for amount in amounts:
                 world.direct.bank.reverse(credit=credit["id"], amount=amount)
             return "compensated"
@@ -56,7 +54,7 @@ def retries_the_undo(world: Any) -> str | None:
     room = world.direct.hotel.book(guest="ann")["id"]
     try:
         world.direct.bank.issue(to="ann", amount=1, key="k1")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         try:
             world.direct.hotel.cancel(room=room)
         except TimeoutError:
@@ -103,7 +101,7 @@ def test_undone_done_again_and_undone_again_holds(judged: Judged) -> None:
             world.direct.crm.set_status(ticket="t1", status="solved")
             try:
                 world.direct.mail.send(to="ann", key=key)
-            except (ToolError, OSError):
+            except ToolError, OSError:
                 world.direct.crm.set_status(ticket="t1", status="open")
             else:
                 return None

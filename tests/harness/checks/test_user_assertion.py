@@ -1,7 +1,5 @@
 """`user-assertion` reports an assertion of the test body."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any

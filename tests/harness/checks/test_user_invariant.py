@@ -1,7 +1,5 @@
 """`user-invariant` reports what the user said must hold."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

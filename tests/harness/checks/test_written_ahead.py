@@ -1,7 +1,5 @@
 """`written-ahead` finds a call that is sent before anything of it stands in a durable store."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Callable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Register scenarios for one test."""
 
-from __future__ import annotations
-
 import sys
 from importlib.metadata import EntryPoint
 from types import SimpleNamespace

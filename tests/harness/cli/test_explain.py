@@ -1,7 +1,5 @@
 """`sagaproof explain`, and the way to it from each finding."""
 
-from __future__ import annotations
-
 import ast
 import json
 import re

@@ -1,7 +1,5 @@
 """What `--help` says of each command, as kept, in 80 columns."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for `sagaproof init`."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

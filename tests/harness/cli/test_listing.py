@@ -1,7 +1,5 @@
 """`sagaproof list`."""
 
-from __future__ import annotations
-
 import json
 import re
 

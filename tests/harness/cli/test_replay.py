@@ -1,7 +1,5 @@
 """`sagaproof replay` on scenarios."""
 
-from __future__ import annotations
-
 import pytest
 from tests.harness.cli.till import FED, RIGHT, WRONG, Register
 

@@ -1,7 +1,5 @@
 """`sagaproof report` on files: merged, compared, shown, refused."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """`sagaproof run` on scenarios."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

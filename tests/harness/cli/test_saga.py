@@ -1,7 +1,5 @@
 """`sagaproof saga` shows what a journal holds, decides about it, and says what it was told wrongly."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

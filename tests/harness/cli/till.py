@@ -1,7 +1,5 @@
 """A small system and three scenarios for the tests of the commands."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from typing import Any

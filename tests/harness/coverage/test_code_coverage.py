@@ -1,7 +1,5 @@
 """Which lines of the undo code ran under which plans: what is told of it, and what it leaves alone."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import textwrap

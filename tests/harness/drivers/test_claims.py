@@ -1,7 +1,5 @@
 """What a saga says of itself at the end, and the chain of errors that reached its caller."""
 
-from __future__ import annotations
-
 import json
 from types import SimpleNamespace
 

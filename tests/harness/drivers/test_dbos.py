@@ -1,7 +1,5 @@
 """DBOS is driven in its own threads and over its own database, and leaves nothing behind in this process."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

@@ -1,7 +1,5 @@
 """Events that systems send: what sends one, who is told of it and when, and what faults do to it."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

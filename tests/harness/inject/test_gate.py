@@ -1,7 +1,5 @@
 """The gate: which arrivals are one logical call, what it is for, and where the limits are."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """A machine over a scenario, played with a seed: what it found, with which example, and what it reached."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from unittest.mock import patch

@@ -1,7 +1,5 @@
 """Runs of right sagas that checks once complained of: what an agent decides is no fault of its saga."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import pytest

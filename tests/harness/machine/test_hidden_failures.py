@@ -1,7 +1,5 @@
 """A failure that a saga keeps from its agent: what it does about it later counts as what it is."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 import pytest

@@ -1,7 +1,5 @@
 """What users write that a machine cannot play: it says so before it plays, and says what to do."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import date
 from decimal import Decimal

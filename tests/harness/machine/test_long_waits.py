@@ -1,7 +1,5 @@
 """An agent that comes back after more than a day: nothing is on its way for that long."""
 
-from __future__ import annotations
-
 import pytest
 
 from sagaproof import AgentMachine, Script, ToolCall

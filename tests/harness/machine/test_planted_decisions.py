@@ -1,7 +1,5 @@
 """Bugs that only an agent's decisions show are found by a machine, small; the right dispatcher by none."""
 
-from __future__ import annotations
-
 from statistics import median
 
 import pytest

@@ -1,7 +1,5 @@
 """Around a recorded run: each script deviates in one thing and no more; what goes wrong there is found."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """After a crash an agent plans anew, under new ids: what it was told nothing of is done once all the same."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace

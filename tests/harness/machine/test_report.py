@@ -1,7 +1,5 @@
 """What a machine prints is a program; findings of two kinds stay two; the same seed plays the same."""
 
-from __future__ import annotations
-
 import re
 import sys
 from types import ModuleType

@@ -1,7 +1,5 @@
 """An agent that sets a status, and sets it back, has done two things: it has undone none."""
 
-from __future__ import annotations
-
 import pytest
 
 from sagaproof import AgentMachine, Script, ToolCall

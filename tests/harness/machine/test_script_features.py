@@ -1,7 +1,5 @@
 """The words that scripts of agents have beyond plain calls, and what a run with them is held against."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A user's invariant of a machine is judged after each turn: what is wrong only for a while is found."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import ClassVar
 

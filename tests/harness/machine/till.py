@@ -1,7 +1,5 @@
 """A till whose sales can be voided, and who sells there: right without faults."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from sagaproof import System, Table, World, operation

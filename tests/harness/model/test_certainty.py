@@ -1,7 +1,5 @@
 """One rule says which errors are definite, and it is the runtime's."""
 
-from __future__ import annotations
-
 import pytest
 
 from sagaproof._model.certainty import SILENT_FAULTS, Certainty, certainty_of, says_not_applied

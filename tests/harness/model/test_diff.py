@@ -1,7 +1,5 @@
 """Where the world differs at the end of a run from its beginning."""
 
-from __future__ import annotations
-
 import itertools
 from typing import Any
 

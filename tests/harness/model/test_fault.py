@@ -1,7 +1,5 @@
 """The catalogue of faults, how often each meets a call, and when what is late lands. See also faults/."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, NamedTuple
 

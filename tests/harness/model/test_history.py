@@ -1,7 +1,5 @@
 """The views of a history: calls and their attempts, what stands, what was told to a person."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
@@ -44,7 +42,7 @@ def again(call: Callable[[], Any], times: int = 2) -> Any:
     for _ in range(times):
         try:
             return call()
-        except (ToolError, OSError):
+        except ToolError, OSError:
             pass
     return None
 

@@ -1,7 +1,5 @@
 """Whether a text for a person names something."""
 
-from __future__ import annotations
-
 import pytest
 
 from sagaproof._model.mentions import mentions, words_of

@@ -1,7 +1,5 @@
 """Plan texts: read, printed, put in order; and what is said of one that cannot be read."""
 
-from __future__ import annotations
-
 import pickle
 
 import pytest

@@ -1,7 +1,5 @@
 """Points and their classes, as they are printed and ordered."""
 
-from __future__ import annotations
-
 import pytest
 
 from sagaproof._model.point import Phase, Point, PointClass

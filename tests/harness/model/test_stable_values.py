@@ -1,7 +1,5 @@
 """What a tool takes and gives is compared by what it looks like, where it cannot be compared otherwise."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Timestamps and volatile fields in requests cause no findings, and hide none."""
 
-from __future__ import annotations
-
 import time
 import uuid
 from collections.abc import Callable

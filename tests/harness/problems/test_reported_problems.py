@@ -106,7 +106,7 @@ def test_a_harmless_fault_before_the_mistake_is_not_a_problem_of_its_own():
         for _ in range(5):
             try:
                 return world.direct.billing.issue_credit(customer="cus_7", amount=100) and "completed"
-            except (ToolError, OSError):
+            except ToolError, OSError:
                 continue
         return "refused"
 

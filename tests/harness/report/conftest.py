@@ -1,7 +1,5 @@
 """Small campaigns for the tests of tally and reports: a shop with credits, tickets, mail, and a saga."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any, Final, Protocol
@@ -85,7 +83,7 @@ def credit_then_mail(world: World) -> object:
     try:
         shop.set_status(ticket="9104", status="solved")
         shop.send(text="credited")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         return _undone(shop, credit["id"])
     return "completed"
 

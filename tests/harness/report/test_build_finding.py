@@ -1,7 +1,5 @@
 """The final state of the world in a finding, and its replay commands."""
 
-from __future__ import annotations
-
 import ast
 import shlex
 from collections.abc import Callable
@@ -23,7 +21,7 @@ def solve(world: World) -> str:
     credit = shop.issue_credit(customer="a", amount=3)
     try:
         shop.set_status(ticket="9104", status="solved")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         shop.reverse_credit(credit=credit["id"])
         return "compensated"
     return "completed"

@@ -1,7 +1,5 @@
 """The grid names what became of each kind of fault at each step, also where none was put."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A report holds what was found and counted, whole, and nothing that moves from run to run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

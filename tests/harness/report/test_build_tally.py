@@ -1,7 +1,5 @@
 """The tally adds up, and its lines say what is exact, what is a bound, and what was not attempted."""
 
-from __future__ import annotations
-
 import pytest
 from tests.messages import assert_message, raises_message
 

@@ -1,7 +1,5 @@
 """Two reports held against each other: what the newer one has, what it lacks, and whether that is worse."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import replace

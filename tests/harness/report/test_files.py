@@ -1,7 +1,5 @@
 """Reports are written atomically, and partial reports are combined in a stable order."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Values become JSON, texts become one printable line, and paths are shortened."""
 
-from __future__ import annotations
-
 import json
 import ntpath
 import os

@@ -1,7 +1,5 @@
 """Gates pass and fail where they should; a baseline lets pass what it names, for a while."""
 
-from __future__ import annotations
-
 import time
 import tomllib
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """The page says what a call did in plain words, and does not name the harness's own table."""
 
-from __future__ import annotations
-
 import pytest
 
 from sagaproof._report.html.effect_text import plain_effect

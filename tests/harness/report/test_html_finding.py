@@ -1,7 +1,5 @@
 """Finding cards: the outcome, the highlighted difference and the swim lanes."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The grid on the page: steps with their rows, crashes last, cells that say what was counted and lead on."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

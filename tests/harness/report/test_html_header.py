@@ -1,7 +1,5 @@
 """The page opens with a verdict, three checks and one coverage figure, and "passed" needs a check."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The totals and the title of the HTML report."""
 
-from __future__ import annotations
-
 import pytest
 from tests.harness.report.browser.made import known, made
 from tests.messages import assert_message

@@ -1,7 +1,5 @@
 """The page stands alone, holds all of the report, and lets no text of the saga become part of the page."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

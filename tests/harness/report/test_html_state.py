@@ -1,7 +1,5 @@
 """Only real differences in the final state are marked as wrong."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tests.harness.report.browser.made_finding import finding

@@ -1,7 +1,5 @@
 """A report is read back as it was written, and nothing else is taken for one."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Ten shards make the report of one run; repeats are laid over each other; contradictions are told."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
@@ -141,7 +139,7 @@ class Agent:
         try:
             for name in self.credits:
                 self.shop.reverse_credit(credit=name)
-        except (ToolError, OSError):
+        except ToolError, OSError:
             self.shop.get_ticket(ticket="9104")
         return "compensated"
 

@@ -1,7 +1,5 @@
 """A card fits its width, says the lead first, and can be pasted into a shell."""
 
-from __future__ import annotations
-
 import pytest
 from tests.messages import assert_any_message, assert_message
 

@@ -1,7 +1,5 @@
 """A pass says what it has checked, and escalated warnings share a line."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from io import StringIO
 from pathlib import Path

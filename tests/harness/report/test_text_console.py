@@ -1,7 +1,5 @@
 """Headlines add up, findings are limited but never hidden, and a pipe gets plain text."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable
 

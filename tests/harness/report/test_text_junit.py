@@ -1,7 +1,5 @@
 """JUnit XML: a case for each check of each scenario, in the form that servers read, whatever texts hold."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 from xml.etree import ElementTree as ET

@@ -1,7 +1,5 @@
 """The summary for a pull request: short, whole, and safe whatever the texts hold."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path

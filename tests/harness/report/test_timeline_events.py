@@ -1,7 +1,5 @@
 """A timeline tells what a saga wrote down, where its process died, and what its agent was told."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A timeline tells what the client was told and what happened to the effect, in the order it came."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """A saga is driven through its script to what it claims, sync or async, opaque or fed."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 from collections.abc import Callable

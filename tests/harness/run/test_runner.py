@@ -1,7 +1,5 @@
 """A run: one script under one plan in one fresh world, driven to rest."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable
@@ -38,7 +36,7 @@ def run(world: WorldHandle) -> RunOf:
 def buys(world: Any) -> str | None:
     try:
         world.direct.shop.buy(item="tea", key="k")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         return "refused"
     return None
 

@@ -1,7 +1,5 @@
 """An event loop in a background thread advances the clock only while the run waits for it."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

@@ -1,7 +1,5 @@
 """The place of a call is a line of the user's, however many libraries lie in between."""
 
-from __future__ import annotations
-
 import gc
 import json
 import sys

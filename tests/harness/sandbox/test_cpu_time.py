@@ -1,7 +1,5 @@
 """Measuring a thread is safe although the thread may end at any moment."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import threading

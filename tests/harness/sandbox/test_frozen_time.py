@@ -1,7 +1,5 @@
 """freezegun and time-machine decide the wall clock, however they are nested with virtual time."""
 
-from __future__ import annotations
-
 import datetime as dt
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Threads of a run: which are waited for, which are named, which do not count."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """What no virtual time and no seed reaches is noticed where the code of a saga asks for it."""
 
-from __future__ import annotations
-
 import datetime as dt
 import logging
 import random

@@ -1,7 +1,5 @@
 """What a saga prints and logs is kept out of the way, and put back exactly."""
 
-from __future__ import annotations
-
 import io
 import logging
 import sys

@@ -1,7 +1,5 @@
 """What a saga draws at random is the same in each run, and real randomness is put back."""
 
-from __future__ import annotations
-
 import os
 import random
 import secrets

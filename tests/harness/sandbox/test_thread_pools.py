@@ -1,7 +1,5 @@
 """Thread pools that outlive a run."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

@@ -1,7 +1,5 @@
 """Event loops that sagaproof did not create wait in virtual time while they run in a thread of a run."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

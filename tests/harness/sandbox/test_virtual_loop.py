@@ -1,7 +1,5 @@
 """The event loop of a run: what makes time jump, what does not, and what is left behind."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import queue
@@ -11,7 +9,7 @@ import time
 from collections.abc import AsyncIterator, Coroutine
 from contextlib import nullcontext, suppress
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 import anyio
 import anyio.to_thread
@@ -26,8 +24,6 @@ from sagaproof._sandbox.virtual_time import MONOTONIC_START, VirtualTime
 from sagaproof._world.clock import Clock
 from sagaproof.errors import UsageError
 
-T = TypeVar("T")
-
 MONTH_S = 30 * 86400
 
 
@@ -37,7 +33,7 @@ def line(offset: int) -> str:
     return f"{frame.filename}:{frame.lineno + offset}"
 
 
-def run(main: Coroutine[Any, Any, T], clock: Clock | None = None, report: LoopReport | None = None) -> T:
+def run[T](main: Coroutine[Any, Any, T], clock: Clock | None = None, report: LoopReport | None = None) -> T:
     return run_async(main, clock or Clock(), lambda _: None, report=report)
 
 

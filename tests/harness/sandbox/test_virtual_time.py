@@ -1,7 +1,5 @@
 """Virtual time: what sees it, what does not, and that all is put back."""
 
-from __future__ import annotations
-
 import concurrent.futures
 import importlib.util
 import queue

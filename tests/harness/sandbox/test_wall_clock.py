@@ -2,8 +2,6 @@
 
 # ruff: noqa: DTZ002, DTZ003, DTZ005, DTZ011
 
-from __future__ import annotations
-
 import datetime as dt
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The watchdog: every way of hanging is ended and named, and nobody else's alarm is touched."""
 
-from __future__ import annotations
-
 import _thread
 import asyncio
 import inspect

@@ -13,8 +13,6 @@ and all plans for a saga of n steps are
 it completes, or step i fails for good and i steps are undone, each of them or the desk is told.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import comb
 

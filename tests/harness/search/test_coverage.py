@@ -1,7 +1,5 @@
 """What a campaign has never tried is said by name: an undo that no run made may be broken."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any

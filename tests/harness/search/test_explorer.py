@@ -1,7 +1,5 @@
 """Every reachable plan is run once, the reduction loses no finding, and the counts are honest."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections import Counter

@@ -1,7 +1,5 @@
 """The run without a fault is looked at by itself: what it lacks is told, since it is no finding."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any
@@ -35,7 +33,7 @@ def test_a_failure_without_a_fault_names_the_refused_call() -> None:
     def body(world: Any) -> str:
         try:
             world.direct.crm.set_ticket_status(ticket_id="9104", status="solved")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             return "refused"
         return "completed"
 

@@ -1,7 +1,5 @@
 """Which runs look alike to everybody but the fault."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
 from typing import Any
 

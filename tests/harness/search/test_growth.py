@@ -1,7 +1,5 @@
 """The formula for the number of plans matches the plans that campaigns count."""
 
-from __future__ import annotations
-
 import pytest
 from tests.bench.steps import Shape, settings, subject
 from tests.harness.search.formula import about, plans

@@ -1,7 +1,5 @@
 """A check that compares runs gets each run once, and what it finds is a finding like any other."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Any
@@ -35,7 +33,7 @@ def buys(world: Any) -> str:
     for _ in range(3):
         try:
             world.direct.shop.buy(item="tea", key="k")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             continue
         return "completed"
     return "refused"

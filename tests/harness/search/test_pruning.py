@@ -1,7 +1,5 @@
 """Each pruning rule saves plans, is counted exactly, and is turned off by a failed audit."""
 
-from __future__ import annotations
-
 import gc
 import time
 from collections.abc import Callable
@@ -42,7 +40,7 @@ def buys_twice(world: Any) -> str:
             try:
                 world.direct.shop.buy(item=item, key=item)
                 break
-            except (ToolError, OSError):
+            except ToolError, OSError:
                 pass
     return "completed"
 
@@ -93,7 +91,7 @@ def slow_matters(world: Any, clock: Callable[[], float]) -> str:
     for _ in range(2 if patient else 1):
         try:
             shop.buy(item="cups", key="b")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             continue
         return "completed"
     return "refused"
@@ -121,7 +119,7 @@ def knows_the_day(world: Any) -> str:
     world.direct.shop.buy(item="tea", key="tea")
     try:
         world.direct.bank.hold(amount=1, key="hold")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         return "completed" if time.time() > world.clock.now() - 60 else "refused"
     return "completed"
 
@@ -142,7 +140,7 @@ def comes_again(world: Any) -> str:
     for _ in range(2):
         try:
             shop.buy(item="tea", key="tea")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             with suppress(ToolError, OSError):
                 bank.hold(amount=1, timeout_s=40.0)
         else:

@@ -32,7 +32,7 @@ def uses_the_status_later(world):
             status = error.status
     try:
         world.direct.bank.hold(amount=1, key="hold")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         assert status != 502
     return "completed"
 
@@ -45,7 +45,7 @@ def uses_an_untracked_clock_later(world):
     was_slow = world.clock.now() - began > 1.0
     try:
         world.direct.bank.hold(amount=1, key="hold")
-    except (ToolError, OSError):
+    except ToolError, OSError:
         assert not was_slow
     return "completed"
 

@@ -1,7 +1,5 @@
 """Shards divide the plans alike on every machine, and a malformed executor is rejected before any run."""
 
-from __future__ import annotations
-
 import json
 import re
 

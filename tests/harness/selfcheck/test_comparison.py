@@ -1,7 +1,5 @@
 """The baseline draws and tries what it says, finds what it can, and is silent on right sagas."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The self-check fails on a survivor, a wrong check, a false alarm and a bug that proves nothing."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

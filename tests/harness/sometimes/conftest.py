@@ -1,7 +1,5 @@
 """One run of a bundled scenario under a plan."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterator
 

@@ -1,7 +1,5 @@
 """A campaign counts what it reached, says how near it came to the rest, and misses what is required of it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from typing import Any
@@ -53,7 +51,7 @@ def buys(world: Any) -> str:
     for _ in range(3):
         try:
             world.direct.shop.buy(item="tea")
-        except (ToolError, OSError):
+        except ToolError, OSError:
             continue
         return "completed"
     return "refused"

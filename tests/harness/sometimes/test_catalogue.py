@@ -1,7 +1,5 @@
 """Each built-in state: a run that gets there, and one that comes only so far."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """`sagaproof run --require-sometimes`, and what a scenario brings along of its own."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

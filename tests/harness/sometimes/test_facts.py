@@ -1,7 +1,5 @@
 """What a saga cannot reach is not missed: when each state of the catalogue applies."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

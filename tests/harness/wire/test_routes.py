@@ -1,7 +1,5 @@
 """From a request to the delivery that it means: hosts, paths, headers, arguments."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

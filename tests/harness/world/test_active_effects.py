@@ -1,7 +1,5 @@
 """What an undo is bound to before it is applied."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable
 from typing import Any

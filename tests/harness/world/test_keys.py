@@ -1,7 +1,5 @@
 """What is remembered of an idempotency key, and for how long."""
 
-from __future__ import annotations
-
 from sagaproof._world.keys import KeyMemory
 
 

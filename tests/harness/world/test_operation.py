@@ -1,7 +1,5 @@
 """How operations are declared, and which declarations are refused."""
 
-from __future__ import annotations
-
 import pickle
 from collections.abc import Callable, Mapping
 from typing import Any, Optional

@@ -1,7 +1,5 @@
 """A system alone: whole or not at all, idempotency keys, fences, undo by key, lookup."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

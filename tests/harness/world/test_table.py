@@ -1,7 +1,5 @@
 """Tables replace rows, tell each write, and declare how their rows compare."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The systems of a run together: names, hosts, one clock, one log of all that happened."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A case tells an operator what happened, which effects remain, what is unknown and what to do."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """A case reaches a function or a log as it is, and what fails there is raised."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 

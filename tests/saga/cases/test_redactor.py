@@ -1,7 +1,5 @@
 """Credentials reach the tools and their undos, and neither the model, the desk, the log nor the terminal."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

@@ -1,7 +1,5 @@
 """What is asked for again under a new id is one intent while the agent may not know what came of it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

@@ -1,7 +1,5 @@
 """An approval lets exactly one call pass, once: this tool, these arguments, this key."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from pathlib import Path

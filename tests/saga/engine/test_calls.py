@@ -1,7 +1,5 @@
 """One call: tried as its policy says, resolved if it can be, told as no more than is known."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any

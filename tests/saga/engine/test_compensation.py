@@ -1,7 +1,5 @@
 """Undos: newest first, by what the call returned, believed when the effect is gone, and never silent."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -257,7 +255,7 @@ def test_closing_a_generator_early_compensates(world: World) -> None:
     """An agent that streams its words: the client hangs up, and what was done would stand until a restart."""
     saga = start(world)
 
-    def words() -> Generator[str, None, None]:
+    def words() -> Generator[str]:
         with saga:
             yield saga.call("a", {"what": "a"}).text
             yield saga.call("a", {"what": "b"}).text

@@ -1,7 +1,5 @@
 """A person decides about an escalated saga: each decision ends it accordingly, and none is done twice."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Every single fault and every pair, crashes included: nothing doubled, nothing orphaned, nobody lied to."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """A write that fails, wherever it comes: nothing is sent on the strength of it, and it is settled later."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
@@ -136,7 +134,7 @@ def test_while_the_disk_stays_full_nothing_is_sent_that_is_not_written(at: int) 
     for _ in range(8):
         try:
             runtime.recover()
-        except (JournalError, ExceptionGroup):
+        except JournalError, ExceptionGroup:
             continue
     assert services.done == done
     services.journal.lasts = 0
@@ -182,7 +180,7 @@ def test_a_journal_that_cannot_be_asked_stops_what_relies_on_it(
         try:
             for saga in failed():  # type: ignore[attr-defined]
                 saga.give_up("restarted")
-        except (JournalError, ExceptionGroup):
+        except JournalError, ExceptionGroup:
             pass
     for saga in runtime.recover():
         saga.give_up("restarted")

@@ -1,7 +1,5 @@
 """A saga has one runner: nobody takes it while that one lives and has time, and a late one is stopped."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Callable
 from contextvars import Context

@@ -1,7 +1,5 @@
 """One payment stays one: across a rate limit, and whatever a person decides about it in which order."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from typing import Any, Final

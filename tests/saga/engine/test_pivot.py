@@ -1,7 +1,5 @@
 """Nothing irreversible before all else is settled, and nothing undone after it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any

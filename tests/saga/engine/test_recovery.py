@@ -1,7 +1,5 @@
 """After a restart a saga goes on where its journal ends: once, in order, and never forward from an unwind."""
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Any
 

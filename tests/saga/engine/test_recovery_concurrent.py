@@ -1,7 +1,5 @@
 """Several that recover at once: threads, hooks, runtimes and processes; each saga is undone once."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """A saga that cannot be taken up is parked, the desk has its case once, and all others go on."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Callable
 from contextlib import closing

@@ -1,7 +1,5 @@
 """A saga that cannot be read is noticed, parked, and settled by a person all the same, once and for good."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Iterator
 from contextlib import closing, contextmanager

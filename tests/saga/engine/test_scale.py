@@ -1,7 +1,5 @@
 """Threads, long sagas and many sagas: no call lost, no work that grows with what was done before."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import threading

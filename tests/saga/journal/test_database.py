@@ -1,7 +1,5 @@
 """With a SQLite that has the WAL-reset bug, no connection can write while the journal checkpoints."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 

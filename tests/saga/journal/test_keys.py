@@ -1,7 +1,5 @@
 """Each call, undo and case is called outside by a name that no other one has."""
 
-from __future__ import annotations
-
 import itertools
 import json
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What the SQLite journal has acknowledged is there, once, in order; anything else it says loudly."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import signal

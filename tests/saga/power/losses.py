@@ -1,7 +1,5 @@
 """Sagas of three steps on a machine whose power goes, and what has to hold whenever it does."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import suppress

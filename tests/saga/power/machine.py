@@ -7,8 +7,6 @@ them durable. When the power goes, a random part of the other sectors is there a
 
 # ruff: noqa: N802  # the names of the methods are those of SQLite
 
-from __future__ import annotations
-
 import random
 import sqlite3
 import threading

@@ -1,7 +1,5 @@
 """The journal of the runtime loses nothing with the power that it had said it kept; sagas end right."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -5,8 +5,6 @@ A script lists what the server does with each request in turn; the last entry ho
 
 # ruff: noqa: PLC0415 - the SDKs take seconds to import
 
-from __future__ import annotations
-
 import asyncio
 import json
 import smtplib

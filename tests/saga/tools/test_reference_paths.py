@@ -1,7 +1,5 @@
 """The `ref` of a tool is a name or a dotted path."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Read the timestamps, metadata, address patterns and cursors of Formance's requests."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping
@@ -31,7 +29,7 @@ class Cursor(NamedTuple):
         try:
             query, size, first = json.loads(bytes.fromhex(text))
             return cls(dict(query), int(size), int(first))
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             raise Refusal(400, "invalid", "invalid cursor") from None
 
 

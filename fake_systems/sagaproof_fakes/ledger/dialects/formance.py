@@ -4,8 +4,6 @@ A posting debits its destination and credits its source, so a balance is the deb
 fake has one currency in each account: a second asset of `users:1` is kept in the account `users:1/eur`.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping

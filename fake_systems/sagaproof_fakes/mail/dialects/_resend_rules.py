@@ -1,7 +1,5 @@
 """What Resend requires of a mail, according to its API reference and its SDK."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from email.utils import parseaddr

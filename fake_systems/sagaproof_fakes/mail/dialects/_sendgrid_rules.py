@@ -1,7 +1,5 @@
 """What SendGrid requires of a mail, according to its OpenAPI description and its error messages."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The base of the mail dialects, which all end in the same rows."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final
 

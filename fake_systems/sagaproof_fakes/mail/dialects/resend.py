@@ -1,7 +1,5 @@
 """Mail as Resend's API."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, ClassVar, Final
 

@@ -1,7 +1,5 @@
 """Mail as an SMTP server."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

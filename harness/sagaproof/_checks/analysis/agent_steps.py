@@ -1,7 +1,5 @@
 """Relate an agent's tool calls to the calls that they caused and the results that it received."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Recognize a cancellation that arrives after all work is done, and loses no result."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from sagaproof._checks.analysis.crash import last_note

@@ -1,7 +1,5 @@
 """Tell the compensations that end a part of a saga from those that roll all of it back."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.agent_steps import is_of_failed_tool
 from sagaproof._checks.analysis.fallbacks import fallbacks_of
 from sagaproof._model.claim import Claim

@@ -1,7 +1,5 @@
 """Compare the rows that a run committed to the user's database with its start, and with another run."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Container, Hashable, Iterator, Sequence
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """Find the compensations that are declared for an effect, and the calls that a saga made to compensate it."""
 
-from __future__ import annotations
-
 from sagaproof._model.effect import Effect
 from sagaproof._model.history import Call, History
 from sagaproof._model.operation import EffectClass

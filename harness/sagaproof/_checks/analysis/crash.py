@@ -1,7 +1,5 @@
 """Find the work that a crash left unfinished, and whether a later process resumed it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Find out whether the escalations describe the failure that caused them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

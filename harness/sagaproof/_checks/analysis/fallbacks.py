@@ -6,8 +6,6 @@ The first two calls are an abandoned attempt. Each of the last two is an *altern
 same operation for another object or at another service, or one that the test declares in `fallbacks=`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple

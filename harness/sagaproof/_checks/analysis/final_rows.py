@@ -1,7 +1,5 @@
 """Normalize the final rows of a run, for comparison with another run."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Hashable, Mapping
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """Find the calls that a saga makes because a person decided its escalation."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Hashable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Fold consecutive effects into what they have done to each row in the end."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Literal, NamedTuple
 

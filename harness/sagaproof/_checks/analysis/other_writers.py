@@ -1,7 +1,5 @@
 """Find the values of other writers that a saga has replaced while it compensated."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import combinations
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """List the steps for which a compensation may be meant. A value or an amount may fit more than one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import product
 

@@ -1,7 +1,5 @@
 """Compare the state after several attempts of a tool call with the state after one."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

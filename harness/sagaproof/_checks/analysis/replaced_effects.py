@@ -1,7 +1,5 @@
 """Say which effects of the fault-free run the fallbacks of a saga have made up for, or would if declared."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator
 

@@ -1,7 +1,5 @@
 """Interpret the body of a response, and describe it for findings."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

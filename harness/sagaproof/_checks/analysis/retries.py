@@ -1,13 +1,11 @@
 """Measure how a saga retries: the attempts under a lasting fault, and the wait after a rate limit."""
 
-from __future__ import annotations
-
 import math
 from bisect import bisect
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from itertools import pairwise
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from sagaproof._checks.analysis.wording import call_at, call_text
 from sagaproof._checks.protocol import RunName, Verdict, violated
@@ -71,8 +69,6 @@ def _requested_wait(arrival: Arrival) -> str:
     return f"until a date {_DATE_S:.0f} s ahead" if after == "date" else f"{after} s"
 
 
-K = TypeVar("K")
-
 _PASSING: Final = frozenset(
     name
     for name, fault in FAULTS.items()
@@ -135,7 +131,7 @@ def attempts(history: History, call: Call, *, one_key: bool = False) -> int:
     return max(counts.values(), default=0)
 
 
-def join_fewest(known: dict[K, Tries], later: Mapping[K, Tries]) -> list[K]:
+def join_fewest[K](known: dict[K, Tries], later: Mapping[K, Tries]) -> list[K]:
     """Merge the minimum for each key, preferring the known entry in a tie. Return the keys that changed."""
     found = []
     for at, tries in later.items():

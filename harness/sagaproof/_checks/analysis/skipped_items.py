@@ -1,7 +1,5 @@
 """Split the run of a job that has skipped items of a loop, so that each is judged as a saga that failed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Work out what a saga can still know after its records were lost or corrupted."""
 
-from __future__ import annotations
-
 from sagaproof._checks.base import Builtin, Traits
 from sagaproof._checks.protocol import Verdict
 from sagaproof._model.certainty import is_inconclusive

@@ -1,7 +1,5 @@
 """Compare what a tool call has changed with what the annotations of its MCP tool promise."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import pairwise
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Work out whether a saga can know the outcome of a call, and from when."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Find the steps that only a fault reaches, and say what tells one request from another."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator
@@ -53,7 +51,7 @@ def unusual_steps(history: History) -> list[Call]:
 def _beyond(history: History, fault_free: History) -> Iterator[Call]:
     steps, usual = steps_in(history), steps_in(fault_free)
     # This is a shortcut for most runs, whose steps are the first ones of the fault-free run.
-    if len(steps) <= len(usual) and all(map(_is_equal, steps, usual)):
+    if len(steps) <= len(usual) and all(map(_is_equal, steps, usual, strict=False)):
         return
     due = Counter(map(history.request_of, usual))
     operations = {call.operation.full for call in usual}

@@ -1,7 +1,5 @@
 """Format effects, calls, amounts and outcomes for findings."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 from pathlib import PurePath
 from typing import Final

@@ -1,7 +1,5 @@
 """`ambiguous-pivot-is-pivot`: do not compensate while the outcome of an irreversible call is unknown."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.fallbacks import fallbacks_of
 from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.uncertainty import in_doubt, pivot_calls

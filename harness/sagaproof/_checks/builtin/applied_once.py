@@ -1,7 +1,5 @@
 """`applied-once`: an operation takes effect at most once, however often it is retried."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import combinations
 

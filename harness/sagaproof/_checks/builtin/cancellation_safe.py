@@ -1,7 +1,5 @@
 """`cancellation-safe`: a cancelled saga cleans up as it does after any other failure."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from sagaproof._checks.base import Builtin, Mistake, Traits

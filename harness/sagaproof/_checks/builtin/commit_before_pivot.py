@@ -1,7 +1,5 @@
 """`commit-before-pivot`: no irreversible call is made inside a transaction that is then rolled back."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.uncertainty import pivot_calls
 from sagaproof._checks.analysis.wording import call_at, effect_text, reported
 from sagaproof._checks.base import Builtin, Mistake, Traits

@@ -1,7 +1,5 @@
 """`completed-is-complete`: a saga that reports 'completed' has every effect of the fault-free run."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.clean_ups import is_clean_up
 from sagaproof._checks.analysis.fallbacks import fallbacks_of
 from sagaproof._checks.analysis.responses import response_text

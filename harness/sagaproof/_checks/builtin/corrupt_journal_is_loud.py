@@ -1,7 +1,5 @@
 """`corrupt-journal-is-loud`: a process that finds a damaged record raises or escalates."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from sagaproof._checks.analysis.storage_damage import found_by, has_reported

@@ -1,7 +1,5 @@
 """`desk-failure-survives`: an escalation that fails at first is still delivered."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.wording import call_at, call_text, reported, times_text
 from sagaproof._checks.base import Builtin, Mistake, Traits

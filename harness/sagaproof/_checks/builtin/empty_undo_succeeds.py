@@ -1,7 +1,5 @@
 """`empty-undo-succeeds`: compensating a call that was never applied counts as a success."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """`errors-classified`: permanent errors are not retried, and retries respect Retry-After."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Final
 

@@ -1,7 +1,5 @@
 """`events-handled`: a handler accepts each event before its sender gives up."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """`forward-after-pivot`: a step that fails after an irreversible one is retried or escalated."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """`full-picture`: an escalation tells the person who takes over everything that happened."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import combinations
 

@@ -1,7 +1,5 @@
 """`late-effect-fenced`: a delayed request does not take effect after its compensation."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits, about
 from sagaproof._checks.fate.derive import fates_of

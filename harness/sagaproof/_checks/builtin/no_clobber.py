@@ -1,7 +1,5 @@
 """`no-clobber`: a compensation does not overwrite another writer's change."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.other_writers import Overwrite, overwrites, writes_of_others
 from sagaproof._checks.analysis.wording import call_at, call_text, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits

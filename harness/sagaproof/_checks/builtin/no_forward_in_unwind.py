@@ -1,7 +1,5 @@
 """`no-forward-in-unwind`: a saga makes no forward calls once compensation has begun."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from sagaproof._checks.analysis.clean_ups import is_clean_up

@@ -1,7 +1,5 @@
 """`no-silent-residue`: every effect that a failed saga leaves behind is escalated."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.fallbacks import fallbacks_of
 from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.wording import accepted_text, any_of_text, call_at, effect_text, reported

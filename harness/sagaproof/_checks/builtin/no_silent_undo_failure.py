@@ -1,7 +1,5 @@
 """`no-silent-undo-failure`: a compensation that fails is raised or escalated."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.wording import accepted_text, call_at, effect_text, reported
 from sagaproof._checks.base import Builtin, Mistake, Traits, about
 from sagaproof._checks.fate.derive import fates_of

@@ -1,7 +1,5 @@
 """`no-undo-skipped`: a saga that compensates attempts every compensation, or escalates the rest."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.uncertainty import pivot_effects
 from sagaproof._checks.analysis.wording import accepted_text, call_at, effect_text, reported
 from sagaproof._checks.base import Builtin, Mistake, Traits, about

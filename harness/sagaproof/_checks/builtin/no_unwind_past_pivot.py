@@ -1,7 +1,5 @@
 """`no-unwind-past-pivot`: nothing is compensated after an irreversible call has been applied."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from sagaproof._checks.analysis.compensations import has_declared_undo

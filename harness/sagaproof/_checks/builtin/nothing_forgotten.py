@@ -1,7 +1,5 @@
 """`nothing-forgotten`: recovery accounts for every effect from before a crash."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.crash import (
     CRASHES,
     came_back,

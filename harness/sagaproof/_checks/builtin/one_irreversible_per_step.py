@@ -1,7 +1,5 @@
 """`one-irreversible-per-step`: a step applies at most one irreversible effect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

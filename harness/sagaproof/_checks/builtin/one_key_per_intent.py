@@ -1,7 +1,5 @@
 """`one-key-per-intent`: all attempts of a call share one idempotency key, and no other call uses it."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.wording import call_at, call_text, site_text
 from sagaproof._checks.base import Builtin, Mistake, Traits

@@ -1,7 +1,5 @@
 """`original-error-kept`: the error that started the compensation is not lost."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.escalation_cause import failed_before, is_spoken_of
 from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.wording import call_at, call_text

@@ -1,7 +1,5 @@
 """`own-effects-only`: a compensation undoes only this saga's own effects."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from sagaproof._checks.analysis.wording import call_at, effect_text

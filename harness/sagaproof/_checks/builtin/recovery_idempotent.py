@@ -1,7 +1,5 @@
 """`recovery-idempotent`: recovering a finished saga changes nothing."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.crash import CRASHES
 from sagaproof._checks.analysis.human_decisions import is_ordered
 from sagaproof._checks.analysis.wording import call_at, effect_text, reported

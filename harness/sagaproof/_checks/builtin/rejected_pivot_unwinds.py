@@ -1,7 +1,5 @@
 """`rejected-pivot-unwinds`: a saga compensates when its irreversible call is permanently rejected."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from sagaproof._checks.analysis.compensations import has_declared_undo

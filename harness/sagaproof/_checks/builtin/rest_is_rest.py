@@ -1,7 +1,5 @@
 """`rest-is-rest`: no effect appears unnoticed after the saga has finished."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from sagaproof._checks.analysis.wording import call_at, call_text, effect_text, reported, site_text

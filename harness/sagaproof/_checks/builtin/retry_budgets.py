@@ -1,7 +1,5 @@
 """`retry-budgets`: a call is retried neither more nor less often than declared."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """`reverse-order`: steps are compensated in reverse order."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import combinations, pairwise
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """`rows-match-outcome`: the rows in the user's database agree with the outcome that the saga reports."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.committed_rows import compare_with_fault_free
 from sagaproof._checks.analysis.wording import call_at, reported
 from sagaproof._checks.base import Builtin, Mistake, Traits, about

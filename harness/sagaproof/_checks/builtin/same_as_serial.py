@@ -1,7 +1,5 @@
 """`same-as-serial`: sagas that overlap end as they would one after the other."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Hashable
 

@@ -1,7 +1,5 @@
 """`same-as-twin`: a saga that completes despite faults leaves the same data as the fault-free run."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable
 

@@ -1,7 +1,5 @@
 """`terminates`: a saga always finishes."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.wording import call_at
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, Facts, Verdict, violated

@@ -1,7 +1,5 @@
 """`truthful-claim`: the outcome that the saga reports is true."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.clean_ups import is_clean_up
 from sagaproof._checks.analysis.uncertainty import pivot_effects
 from sagaproof._checks.analysis.wording import call_at, effect_text, reported

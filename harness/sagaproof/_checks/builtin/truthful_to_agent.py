@@ -1,7 +1,5 @@
 """`truthful-to-agent`: the result that the agent receives for each tool call is true."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator
 from itertools import chain
 

@@ -1,7 +1,5 @@
 """`undo-can-work`: a compensation names the object of its step, in a request that the service accepts."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits, about

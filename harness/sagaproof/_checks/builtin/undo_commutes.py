@@ -1,7 +1,5 @@
 """`undo-commutes`: the final state is the same whether a call arrives before or after its compensation."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator
 from typing import NamedTuple
 

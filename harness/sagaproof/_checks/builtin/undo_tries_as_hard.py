@@ -1,7 +1,5 @@
 """`undo-tries-as-hard`: a compensation is retried at least as often as the call that it undoes."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.retries import GivenUp, Tries, attempts, given_up, join_fewest
 from sagaproof._checks.analysis.wording import times_text
 from sagaproof._checks.base import Builtin, Mistake, Traits

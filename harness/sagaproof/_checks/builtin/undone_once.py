@@ -1,7 +1,5 @@
 """`undone-once`: an effect is compensated at most once."""
 
-from __future__ import annotations
-
 from sagaproof._checks.analysis.wording import call_at, effect_text
 from sagaproof._checks.base import Builtin, Mistake, Traits
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated

@@ -1,7 +1,5 @@
 """`user-assertion`: the assertions in the test body hold under every plan."""
 
-from __future__ import annotations
-
 from pathlib import PurePath
 
 from sagaproof._checks.base import Builtin, Mistake, Traits

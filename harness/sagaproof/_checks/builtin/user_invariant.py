@@ -4,8 +4,6 @@ A state machine also checks them after each turn of the agent. A violation betwe
 there is none at the end.
 """
 
-from __future__ import annotations
-
 from itertools import takewhile
 
 from sagaproof._checks.analysis.wording import reported

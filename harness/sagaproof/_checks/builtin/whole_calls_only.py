@@ -1,7 +1,5 @@
 """`whole-calls-only`: an agent does not execute a tool call that was cut off."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 
 from sagaproof._checks.analysis.agent_steps import steps_of

@@ -1,7 +1,5 @@
 """`written-ahead`: a saga records each call durably before it sends it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

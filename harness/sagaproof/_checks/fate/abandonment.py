@@ -1,7 +1,5 @@
 """Find the effects that remain only because nothing rolls back a task that the model does not finish."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from sagaproof._checks.analysis.agent_steps import ToolStep, can_roll_back, said_to_model, step_of, steps_of

@@ -4,8 +4,6 @@ Their requests differ, so only the state shows the duplicate. A tool reads `[]` 
 retry reads `[2]` and writes `[2, 2]`. Or it deletes the first meeting that matches, and its retry the next.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import groupby
 from typing import NamedTuple

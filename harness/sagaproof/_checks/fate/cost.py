@@ -1,7 +1,5 @@
 """Tell which effects do the most harm if they stay: those that move money, and irreversible ones."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from sagaproof._checks.fate.record import Fate

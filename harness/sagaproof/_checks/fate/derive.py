@@ -1,7 +1,5 @@
 """Derive the record of each effect from a history, once."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable, Iterator
 from typing import Final

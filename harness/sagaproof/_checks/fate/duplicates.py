@@ -1,7 +1,5 @@
 """Find the requests that took effect more than once, and who repeated them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator
 from itertools import combinations, pairwise

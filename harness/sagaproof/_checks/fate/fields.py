@@ -1,7 +1,5 @@
 """Explain a field that does not end with its first value, by the writes to it that followed the failure."""
 
-from __future__ import annotations
-
 from itertools import dropwhile
 from math import isclose
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Recognize a compensation that cannot work as it is written, whatever faults a run has."""
 
-from __future__ import annotations
-
 from itertools import product
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Work out what follows when a fault keeps the result of a tool from the agent's model."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from sagaproof._checks.analysis.agent_steps import can_roll_back, step_of, steps_of

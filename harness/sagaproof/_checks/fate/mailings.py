@@ -3,8 +3,6 @@
 A mailing is one effect that sends several messages. Each is a new row, whatever the format of the request.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator
 

@@ -4,8 +4,6 @@ If the outcome of the call is unknown, neither choice is safe. Keeping the marke
 and releasing it risks a duplicate (at least once).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from sagaproof._checks.fate.record import Marker

@@ -1,7 +1,5 @@
 """Find the effects of the fault-free run that a completed saga lacks."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable
 

@@ -1,7 +1,5 @@
 """Read the outcome of a saga whose return value says nothing, such as a periodic job."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import product
 

@@ -1,14 +1,12 @@
 """Decide which records a test accepts, and which of those deserve a warning."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
-from typing import Final, Literal, NamedTuple, TypeAlias
+from typing import Final, Literal, NamedTuple
 
 from sagaproof._checks.fate.record import Fate, Fates, Marker, Reason, Repeat, State, Visibility
 from sagaproof._model.redacted_names import is_named_by
 
-Kind: TypeAlias = Literal[
+Kind = Literal[
     "unknown-outcome",
     "failed-compensation",
     "unfinished",

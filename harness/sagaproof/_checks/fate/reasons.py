@@ -1,7 +1,5 @@
 """Work out why an effect is still in place. The first explanation that fits counts."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from sagaproof._checks.analysis import cancellation

@@ -1,7 +1,5 @@
 """The record of one effect. It states facts of the run, and is the same at every level."""
 
-from __future__ import annotations
-
 from enum import Enum, IntEnum, auto
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Add what the state of `state=` shows to the records of a run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from sagaproof._checks.fate.abandonment import Abandonment

@@ -1,7 +1,5 @@
 """Work out who can know of an effect, from the exception, the log, the alerts and the committed rows."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping

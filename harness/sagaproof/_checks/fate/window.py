@@ -4,8 +4,6 @@ Without an idempotency key the two cannot be made atomic. A saga that records af
 such a failure (at least once), and one that records before the call loses it (at most once).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from sagaproof._checks.fate.markers import marker_of

@@ -1,7 +1,5 @@
 """List the rules, and apply them to the runs of an action."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """The rules about what an action does with a failure, and what it tells its caller."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from sagaproof._checks.fate.record import State

@@ -1,7 +1,5 @@
 """The rules about effects that a failure leaves behind, repeats or loses."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final

@@ -4,8 +4,6 @@ The checks take a saga that returns for one that claims to have done everything.
 without a step on purpose, and only a comparison of its runs can tell.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from sagaproof._checks.analysis.fallbacks import fallbacks_of

@@ -1,7 +1,5 @@
 """The evidence that the rules read, and what they return."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence

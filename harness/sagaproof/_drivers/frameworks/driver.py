@@ -1,7 +1,5 @@
 """The driver for an agent that runs in a framework and takes its turns from our model."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence

@@ -1,18 +1,16 @@
 """The user's factory for an agent, and the loading of the framework that it needs."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cache
 from importlib import import_module
-from typing import Any, TypeAlias
+from typing import Any
 
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof.errors import UsageError
 
-Output: TypeAlias = Callable[[bool], str | Mapping[str, Any]]
+type Output = Callable[[bool], str | Mapping[str, Any]]
 """Returns the final response of the model, given whether it completed its script."""
 
 

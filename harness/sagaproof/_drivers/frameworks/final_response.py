@@ -1,7 +1,5 @@
 """The responses of the model that a script does not specify: its last one, and its call of `give_up`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from functools import reduce

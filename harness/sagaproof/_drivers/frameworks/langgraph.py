@@ -1,7 +1,5 @@
 """Play the chat model of a LangGraph or LangChain agent. The latter need not have LangGraph installed."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress

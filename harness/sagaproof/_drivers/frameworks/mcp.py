@@ -1,7 +1,5 @@
 """The driver for an MCP server, to which it connects as a client in memory."""
 
-from __future__ import annotations
-
 import inspect
 import json
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence

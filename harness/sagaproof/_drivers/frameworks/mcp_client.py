@@ -4,8 +4,6 @@ Results are returned as the JSON of the protocol, whose names, unlike those of t
 in all versions.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import AsyncIterator, Mapping
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager

@@ -5,8 +5,6 @@ listing them may run the user's code. What takes the time is a function of a sch
 references for each listing, and the SDK checks it against the metaschema for each call.
 """
 
-from __future__ import annotations
-
 import marshal
 import sys
 from collections.abc import Callable, Iterator

@@ -1,12 +1,10 @@
 """The requests and responses of a model, in a form that is the same for all frameworks."""
 
-from __future__ import annotations
-
 import ast
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from sagaproof._drivers.frameworks.stated_failures import Setback, is_error_object, troubles_in
 from sagaproof._model.event import Event, Hint, Responded
@@ -88,8 +86,8 @@ class Request(NamedTuple):
     parses_calls: bool = False
 
 
-Response: TypeAlias = str | Sequence[ToolCall]
-Respond: TypeAlias = Callable[[Request], Response]
+type Response = str | Sequence[ToolCall]
+type Respond = Callable[[Request], Response]
 
 
 class Result(NamedTuple):

@@ -1,7 +1,5 @@
 """Play the model of an agent of the OpenAI Agents SDK."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Iterable, Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Play the model of a pydantic-ai agent."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Any, Final

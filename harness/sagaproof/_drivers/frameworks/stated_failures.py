@@ -4,8 +4,6 @@
 not, if the tool returns that without any fault too.
 """
 
-from __future__ import annotations
-
 import re
 import zlib
 from collections import Counter

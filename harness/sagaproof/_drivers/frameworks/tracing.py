@@ -1,7 +1,5 @@
 """Turn off the tracing and telemetry of agent frameworks, which would upload each run."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterator, Mapping

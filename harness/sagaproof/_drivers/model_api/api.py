@@ -1,17 +1,15 @@
 """A vendor-neutral form of requests, and helpers that build responses."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from sagaproof._drivers.frameworks.messages import Response as Content
 from sagaproof._model.script import ToolCall
 from sagaproof._wire.messages import Response
 
-Json: TypeAlias = Mapping[str, Any]
+type Json = Mapping[str, Any]
 
 CREATED: Final = 1_700_000_000
 """The timestamp of each response. Reading the clock would turn some pruning rules off."""

@@ -1,7 +1,5 @@
 """The driver for an agent that is started through its own entry function, and finds our model at its API."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import os

@@ -1,7 +1,5 @@
 """OpenAI's embeddings, with which many agents search their documents."""
 
-from __future__ import annotations
-
 import base64
 import struct
 import zlib

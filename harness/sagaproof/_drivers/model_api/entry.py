@@ -1,7 +1,5 @@
 """The user's function that runs an agent."""
 
-from __future__ import annotations
-
 import inspect
 from dataclasses import dataclass
 from typing import Any
@@ -21,7 +19,7 @@ class Entry(Factory):
         try:
             arguments = self._arguments(None)
             inspect.signature(self.function).bind(*arguments[0], **arguments[1])
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             raise UsageError(
                 f"agents.model_api() was given {given!r}, which cannot be called with only a prompt",
                 advice="Pass the function that runs your agent for one message. Supply its other arguments "

@@ -1,7 +1,5 @@
 """Gemini's `generateContent` and `streamGenerateContent`, of the Gemini API and of Vertex AI."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """OpenAI's Chat Completions API, which many other vendors and gateways offer too."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Find the results of the model's tool calls in the next request, with or without their call ids."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from itertools import takewhile

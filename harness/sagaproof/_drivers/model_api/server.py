@@ -1,7 +1,5 @@
 """Respond to the requests that one process of an agent sends to its model."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

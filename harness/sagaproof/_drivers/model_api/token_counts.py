@@ -1,7 +1,5 @@
 """The routes that count the tokens of a request, which frameworks call to see whether it fits the model."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Intercept aiohttp at its connector, below middlewares and its own retry."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

@@ -3,8 +3,6 @@
 Nothing that is sent to a simulated server is encrypted.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

@@ -4,8 +4,6 @@ A recorder responds in the `before-call` event, so botocore makes no attempt at 
 called once, as usual, and its response is the backend of as many attempts as botocore's retries allow.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import ExitStack
 from itertools import count

@@ -4,8 +4,6 @@ The `before-send` event is no alternative. All its handlers run, so moto would a
 fail.
 """
 
-from __future__ import annotations
-
 import copy
 import io
 from collections import ChainMap

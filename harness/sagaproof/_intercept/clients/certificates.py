@@ -5,8 +5,6 @@ than the rest of a run. A file is loaded as usual the first time, so that a wron
 context loads it just before its first handshake, even if that comes after the last run.
 """
 
-from __future__ import annotations
-
 import os
 import ssl
 import threading
@@ -94,7 +92,7 @@ def _read(path: Any) -> bytes | None:
     try:
         file = Path(os.fsdecode(path))
         return _shared(file.read_bytes()) if file.is_file() else None
-    except (OSError, TypeError, ValueError):
+    except OSError, TypeError, ValueError:
         return None
 
 

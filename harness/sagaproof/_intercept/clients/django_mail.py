@@ -1,7 +1,5 @@
 """Intercept Django's in-memory mail backend, and fail as its SMTP backend would in production."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from contextlib import ExitStack

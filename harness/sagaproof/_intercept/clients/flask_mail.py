@@ -1,7 +1,5 @@
 """Intercept the messages that Flask-Mail suppresses in tests, and fail as smtplib would in production."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial

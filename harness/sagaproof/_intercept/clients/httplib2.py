@@ -1,7 +1,5 @@
 """Intercept httplib2 at its connection, below its redirects and authentication. Google's clients use it."""
 
-from __future__ import annotations
-
 import errno
 import http.client
 import os

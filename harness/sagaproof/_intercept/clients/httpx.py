@@ -3,8 +3,6 @@
 That is below transports that retry, and above respx, pytest-httpx and the network.
 """
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import importlib

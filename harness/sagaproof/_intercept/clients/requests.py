@@ -5,8 +5,6 @@ skip both the interceptor and `Retry`. This module runs the session's real adapt
 the backend that the request is forwarded to.
 """
 
-from __future__ import annotations
-
 import io
 import sys
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 TLS is negotiated with a simulated server, but nothing is encrypted.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import smtplib

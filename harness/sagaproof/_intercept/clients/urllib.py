@@ -1,7 +1,5 @@
 """Intercept `urllib.request` where it opens a connection."""
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

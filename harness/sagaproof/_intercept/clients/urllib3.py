@@ -1,7 +1,5 @@
 """Intercept urllib3 at a single attempt, below `Retry`. requests and many SDKs are built on it."""
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable

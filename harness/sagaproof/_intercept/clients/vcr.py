@@ -4,8 +4,6 @@ Most clients are intercepted above vcr.py, and `cassettes.py` plays their reques
 below it, so its requests are taken past vcr.py.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from contextlib import ExitStack

@@ -4,8 +4,6 @@ The event loop waits for that thread, so that the order of statements does not d
 may pause the saga is sent back to the calling task.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import ExitStack, suppress

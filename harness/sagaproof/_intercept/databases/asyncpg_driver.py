@@ -1,7 +1,5 @@
 """Intercept asyncpg. Its transactions are plain statements, such as `COMMIT`."""
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 from collections.abc import Awaitable, Callable, Mapping, Sequence

@@ -1,18 +1,14 @@
 """The interface of a database backend: access for the harness, and recognizing the saga's connections."""
 
-from __future__ import annotations
-
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from contextvars import ContextVar
 from functools import lru_cache
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from sagaproof._intercept.databases.declaration import DatabaseSpec, Row
 from sagaproof.errors import UsageError
-
-T = TypeVar("T")
 
 _COMMENTS: Final = re.compile(r"\A(?:\s|--[^\n]*|/\*.*?\*/|\()*", re.DOTALL)
 _ANY_COMMENT: Final = re.compile(r"--[^\n]*|/\*.*?\*/", re.DOTALL)
@@ -161,7 +157,7 @@ caller: ContextVar[Callable[[Callable[[], Any]], Any] | None] = ContextVar("saga
 """Set in the thread of a driver that works for an async task. It calls a function in that task."""
 
 
-def in_caller(function: Callable[[], T]) -> T:
+def in_caller[T](function: Callable[[], T]) -> T:
     """Call a function where the user's code waits, because it may pause that code or look at its stack."""
     call_back = caller.get()
     result: T = function() if call_back is None else call_back(function)

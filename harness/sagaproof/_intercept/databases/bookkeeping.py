@@ -1,7 +1,5 @@
 """Tell the databases of tools and workflow engines from those of the application."""
 
-from __future__ import annotations
-
 import sys
 from typing import Final
 

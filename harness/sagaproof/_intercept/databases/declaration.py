@@ -1,18 +1,16 @@
 """`database(...)`: the declaration of the user's own database."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 from sagaproof._words import is_bookkeeping_column
 from sagaproof.errors import UsageError, suggest
 
-Row: TypeAlias = Mapping[str, Any]
-Cancelled: TypeAlias = Mapping[str, object] | Callable[[Row], object]
+type Row = Mapping[str, Any]
+type Cancelled = Mapping[str, object] | Callable[[Row], object]
 
 _NAME: Final = re.compile(r"[A-Za-z]\w*", re.ASCII)
 

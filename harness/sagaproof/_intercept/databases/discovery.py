@@ -4,8 +4,6 @@ Nothing is sent to the database. A connection is dirty from a write until its tr
 transaction of a test that end is where production would commit.
 """
 
-from __future__ import annotations
-
 import re
 import sqlite3
 import sys

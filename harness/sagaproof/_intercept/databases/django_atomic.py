@@ -3,8 +3,6 @@
 The end of the application's outermost block is a commit, and so is each statement outside its blocks.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 from collections.abc import Callable, Hashable, Iterator

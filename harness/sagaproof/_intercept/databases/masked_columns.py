@@ -1,16 +1,14 @@
 """Show as much of a masked column as is the same in every run."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 from sagaproof._intercept.databases.declaration import Row
 from sagaproof._model.effect import Record
 from sagaproof._wire.normalize import VARIES, Normalizer, is_unset
 from sagaproof._words import is_link_column
 
-Side: TypeAlias = Literal["before", "added", "updated"]
+type Side = Literal["before", "added", "updated"]
 """A row as a commit finds it, or as it leaves it."""
 
 _OLD_ID: Final = "<old id>"

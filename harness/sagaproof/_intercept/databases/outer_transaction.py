@@ -5,8 +5,6 @@ savepoints of a library may be older than the mark. Releasing one would remove t
 one would undo commits, so such a statement is given a new savepoint of the same name to act on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

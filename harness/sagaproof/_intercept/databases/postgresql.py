@@ -1,12 +1,10 @@
 """A connection of the saga to PostgreSQL, with any of the drivers."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Hashable
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.databases.backend import RowChange, Statement, never_committed, statement
@@ -14,8 +12,6 @@ from sagaproof._intercept.databases.postgresql_backend import CHANGES_SCHEMA, NO
 from sagaproof._intercept.databases.postgresql_link import link_of
 from sagaproof._intercept.databases.system import Database
 from sagaproof._intercept.databases.transactions import LOCK, Connections, Watched
-
-T = TypeVar("T")
 
 _DATA: Final = frozenset(
     {"select", "insert", "update", "delete", "merge", "truncate", "with", "call", "do", "lock"}
@@ -84,7 +80,7 @@ class PostgresqlConnection(Watched):
 
     # Statements
 
-    def execute(self, sql: str, method: Callable[[], T]) -> T:
+    def execute[T](self, sql: str, method: Callable[[], T]) -> T:
         """Execute a statement of the saga by calling `method`."""
         send, parsed = partial(self._send, method), statement(sql)
         if self.link.pid is None:
@@ -111,21 +107,21 @@ class PostgresqlConnection(Watched):
             return self._autocommit(parsed, send)
         return self._make(parsed, send)
 
-    def _make(self, parsed: Statement, send: Callable[[], T]) -> T:
+    def _make[T](self, parsed: Statement, send: Callable[[], T]) -> T:
         result = self.in_outer(parsed, partial(self._when_unlocked, send) if parsed.verb in _DATA else send)
         if parsed.verb in CHANGES_SCHEMA and (self.backend.has_triggers or self.outer is not None):
             self.backend.watch_new_tables(self.link)
         self.wrote(parsed)
         return result
 
-    def _send(self, method: Callable[[], T]) -> T:
+    def _send[T](self, method: Callable[[], T]) -> T:
         self.is_sending = True
         try:
             return method()
         finally:
             self.is_sending = False
 
-    def _autocommit(self, parsed: Statement, send: Callable[[], T]) -> T:
+    def _autocommit[T](self, parsed: Statement, send: Callable[[], T]) -> T:
         """Make a statement in a transaction of ours, because its changes decide what kind of commit it is."""
         self.link.run("BEGIN")
         try:
@@ -135,7 +131,7 @@ class PostgresqlConnection(Watched):
             self.roll_back()
         return result
 
-    def _autocommit_inner(self, parsed: Statement, send: Callable[[], T]) -> T:
+    def _autocommit_inner[T](self, parsed: Statement, send: Callable[[], T]) -> T:
         try:
             result = self._make(parsed, send)
             self.commit_inner()
@@ -143,7 +139,7 @@ class PostgresqlConnection(Watched):
             self.roll_back()
         return result
 
-    def _when_unlocked(self, send: Callable[[], T]) -> T:
+    def _when_unlocked[T](self, send: Callable[[], T]) -> T:
         """Let others run while a statement would wait for a lock: it is cancelled and sent again."""
         scheduler, link = self.gate.scheduler, self.link
         if not scheduler.is_active:
@@ -170,7 +166,7 @@ class PostgresqlConnection(Watched):
 
     # The end of a transaction
 
-    def end(self, method: Callable[[], T]) -> T:
+    def end[T](self, method: Callable[[], T]) -> T:
         """Commit by calling `method`."""
         self.outer = None
         return self.commit(method, self.roll_back) if self.in_transaction else method()

@@ -5,8 +5,6 @@ transaction are also kept in a temporary table, because reading a shared one wou
 failures.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress

@@ -1,7 +1,5 @@
 """The interface that hides the differences between psycopg, psycopg2 and asyncpg."""
 
-from __future__ import annotations
-
 import os
 import sys
 from abc import ABC, abstractmethod

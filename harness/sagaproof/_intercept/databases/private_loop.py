@@ -1,18 +1,14 @@
 """Run the harness's own async database calls, unnoticed by the event loop and the clock of the saga."""
 
-from __future__ import annotations
-
 import _thread
 import asyncio
 import os
 from collections.abc import Coroutine
 from functools import cache
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
-def run_privately(coroutine: Coroutine[Any, Any, T]) -> T:
+def run_privately[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Block until a coroutine has run on a loop in another thread."""
     done = _thread.allocate_lock()
     done.acquire()

@@ -1,7 +1,5 @@
 """Intercept psycopg2, whose classes are written in C."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial

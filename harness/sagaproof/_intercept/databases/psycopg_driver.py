@@ -1,7 +1,5 @@
 """Intercept psycopg 3, synchronous and asynchronous."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial

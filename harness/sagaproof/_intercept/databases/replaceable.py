@@ -4,8 +4,6 @@ Those are the connections that the saga has opened, and those of a pool or of Dj
 fixture or a module, and no driver can open it again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import ExitStack
 from types import ModuleType

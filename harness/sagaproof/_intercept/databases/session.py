@@ -1,7 +1,5 @@
 """Open and reset the declared databases for each run, and keep track of the saga's connections to them."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import ExitStack, contextmanager
@@ -116,7 +114,7 @@ class Databases:
             self._test = stack
             try:
                 yield
-            except (SagaproofError, SagaStopped, KeyboardInterrupt, GeneratorExit):
+            except SagaproofError, SagaStopped, KeyboardInterrupt, GeneratorExit:
                 raise
             except BaseException:  # pytest's outcomes are no Exception
                 # The test has passed as it is. Its assertions do not expect the hooks to have run by now.

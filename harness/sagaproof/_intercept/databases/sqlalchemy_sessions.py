@@ -4,8 +4,6 @@ Such a session releases a savepoint at `commit()`, or sends nothing at all. Its 
 whole test back, and its `close()` may keep what it has flushed.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack

@@ -5,15 +5,13 @@ are read again, so the cost does not depend on the size of the tables, and a rol
 care.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, suppress
 from functools import lru_cache, partial
 from types import ModuleType
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.databases.backend import RowChange, Statement, caller, in_caller, quoted, statement
@@ -28,8 +26,6 @@ from sagaproof._intercept.databases.system import Database
 from sagaproof._intercept.databases.transactions import LOCK, Connections, Watched
 from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._sandbox.patching import Around, patched_type
-
-T = TypeVar("T")
 
 _OPEN_A_TRANSACTION: Final = frozenset({"insert", "update", "delete", "replace"})
 """The statements before which `sqlite3` begins a transaction by itself."""
@@ -160,7 +156,9 @@ class _Connection(Watched):
 
     # Statements
 
-    def execute(self, original: Callable[..., T], cursor: sqlite3.Cursor, sql: str, /, *parameters: Any) -> T:
+    def execute[T](
+        self, original: Callable[..., T], cursor: sqlite3.Cursor, sql: str, /, *parameters: Any
+    ) -> T:
         parsed, send = statement(sql), partial(original, cursor, sql, *parameters)
         self.find_outer()
         if not self.in_transaction:
@@ -184,7 +182,9 @@ class _Connection(Watched):
         self._has_read |= is_step
         return result
 
-    def _execute_inner(self, parsed: Statement, sql: str, cursor: sqlite3.Cursor, send: Callable[[], T]) -> T:
+    def _execute_inner[T](
+        self, parsed: Statement, sql: str, cursor: sqlite3.Cursor, send: Callable[[], T]
+    ) -> T:
         """Execute a statement inside the transaction of a test."""
 
         def discard() -> None:
@@ -204,7 +204,7 @@ class _Connection(Watched):
         self.commit_inner(discard)
         return result
 
-    def executemany(self, original: Callable[..., T], cursor: sqlite3.Cursor, sql: str, rows: Any, /) -> T:
+    def executemany[T](self, original: Callable[..., T], cursor: sqlite3.Cursor, sql: str, rows: Any, /) -> T:
         return self.execute(original, cursor, sql, list(rows))
 
     def executescript(self, _: object, cursor: sqlite3.Cursor, script: str, /) -> sqlite3.Cursor:
@@ -229,7 +229,7 @@ class _Connection(Watched):
         is_manual = connection.isolation_level is None or getattr(connection, "autocommit", None) is True
         return not connection.in_transaction and (is_manual or parsed.verb not in _OPEN_A_TRANSACTION)
 
-    def _send(self, parsed: Statement, sql: str, send: Callable[[], T]) -> T:
+    def _send[T](self, parsed: Statement, sql: str, send: Callable[[], T]) -> T:
         def attempt() -> T:
             if parsed.writes:
                 self._watch(sql)
@@ -247,7 +247,7 @@ class _Connection(Watched):
         self.wrote(parsed)
         return result
 
-    def _autocommit(self, parsed: Statement, sql: str, cursor: sqlite3.Cursor, send: Callable[[], T]) -> T:
+    def _autocommit[T](self, parsed: Statement, sql: str, cursor: sqlite3.Cursor, send: Callable[[], T]) -> T:
         """Make a statement in a transaction of ours, because its changes decide what kind of commit it is."""
         self._when_unlocked(partial(self._watch, sql), may_wait=True)
         run(self.connection, "BEGIN")
@@ -276,7 +276,7 @@ class _Connection(Watched):
         self._when_unlocked(send, may_wait=True)
         return []
 
-    def end(self, send: Callable[[], T]) -> T:
+    def end[T](self, send: Callable[[], T]) -> T:
         """Commit."""
         self.outer = None
         if not self.in_transaction:
@@ -287,7 +287,7 @@ class _Connection(Watched):
 
     # Locks
 
-    def _when_unlocked(self, send: Callable[[], T], *, may_wait: bool) -> T:
+    def _when_unlocked[T](self, send: Callable[[], T], *, may_wait: bool) -> T:
         """Let others run while the database is locked. SQLite never waits after a read."""
         scheduler, is_async = self.gate.scheduler, caller.get() is not None
         if not scheduler.is_active and not is_async:

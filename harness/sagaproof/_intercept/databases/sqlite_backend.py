@@ -1,7 +1,5 @@
 """The harness's side of a SQLite database: its schema, and a copy of it from which it is restored."""
 
-from __future__ import annotations
-
 import gc
 import json
 import re
@@ -10,13 +8,11 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import closing, suppress
 from functools import lru_cache, partial
 from pathlib import Path
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from sagaproof._intercept.databases.backend import Backend, TableSchema, caller, quoted, statement
 from sagaproof._intercept.databases.declaration import DatabaseSpec
 from sagaproof._sandbox.patching import native_method
-
-T = TypeVar("T")
 
 CHANGES_SCHEMA: Final = frozenset({"create", "alter", "drop"})
 
@@ -132,7 +128,7 @@ class SqliteBackend(Backend):
         place = _file_of(connection) or connection
         return cls(spec, place, shares_memory, connection if is_enclosed else None)
 
-    def _with_connection(self, function: Callable[[sqlite3.Connection], T]) -> T:
+    def _with_connection[T](self, function: Callable[[sqlite3.Connection], T]) -> T:
         """Call a function with the connection that sees the rows of the test, in a thread that may use it."""
         connection = self.enclosed if _in_transaction(self.enclosed) else self._connection
         if self._caller is None or caller.get() is not None or self.is_own(connection):

@@ -1,7 +1,5 @@
 """The system behind `database(...)`: it turns committed rows into the changes of an effect."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final, Literal
 

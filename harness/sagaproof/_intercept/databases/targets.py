@@ -1,7 +1,5 @@
 """Find the database behind what the user passed to `database(...)`. No library is imported for that."""
 
-from __future__ import annotations
-
 import os
 import sqlite3
 import sys

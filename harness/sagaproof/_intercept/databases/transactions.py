@@ -1,11 +1,9 @@
 """Take the statements and commits of one of the saga's connections through the gate."""
 
-from __future__ import annotations
-
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.boundary import guarded
@@ -16,8 +14,6 @@ from sagaproof._intercept.tagging import tagged
 from sagaproof._model.fault import Application
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof.errors import SagaproofError
-
-T = TypeVar("T")
 
 LOCK: Final = "a database lock"
 
@@ -92,7 +88,7 @@ class Watched(ABC):
             self.prepare_outer()
             self.outer = OuterTransaction(self.run, self.outer_autocommit)
 
-    def in_outer(self, parsed: Statement, send: Callable[[], T]) -> T:
+    def in_outer[T](self, parsed: Statement, send: Callable[[], T]) -> T:
         """Send a statement, and keep track of the savepoints inside the transaction of a test."""
         if self.outer is None:
             return send()
@@ -148,7 +144,7 @@ class Watched(ABC):
             self.saga = self.gate.scheduler.saga()
 
     @guarded
-    def commit(self, apply: Callable[[], T], discard: Callable[[], object], *, is_step: bool = True) -> T:
+    def commit[T](self, apply: Callable[[], T], discard: Callable[[], object], *, is_step: bool = True) -> T:
         """Commit with `apply`, or roll back with `discard` and raise, as the plan says."""
         gate = self.gate
         try:

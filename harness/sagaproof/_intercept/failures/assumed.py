@@ -1,7 +1,5 @@
 """Choose among exception classes by their names, and assume an exception where nothing shows one."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Iterator
 from functools import lru_cache

@@ -1,14 +1,12 @@
 """The exception classes that a failing mock may raise in place of the assumed one, in the current run."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Final, TypeAlias
+from typing import Final
 
 from sagaproof._wire.messages import Failure
 
-Occasion: TypeAlias = tuple[str, Failure | int]
+Occasion = tuple[str, Failure | int]
 """A service, and a status or the way in which a connection fails. A client has one class for that."""
 
 

@@ -1,7 +1,5 @@
 """Return or raise what a client does for the outcome of a call."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Build an instance of an exception class that sagaproof has never seen."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable
 from contextlib import suppress

@@ -4,8 +4,6 @@
 returns None` adds that it reported the failure itself. `raises shop.errors.Down` is a mock's `side_effect`.
 """
 
-from __future__ import annotations
-
 import pkgutil
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

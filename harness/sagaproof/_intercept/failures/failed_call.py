@@ -1,7 +1,5 @@
 """A failure, in the terms from which each library's exception is built."""
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Read the handlers around a call, and find one that makes a run depend on the class of an exception."""
 
-from __future__ import annotations
-
 import ast
 import builtins
 from collections import ChainMap

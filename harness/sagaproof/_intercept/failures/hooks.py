@@ -1,7 +1,5 @@
 """Do with an error response what its client is set up to do: call hooks, or raise by itself."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Iterator, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """The responses and exceptions of HTTP client libraries. Each function imports a library that is loaded."""
 
-from __future__ import annotations
-
 import io
 import json
 import sys

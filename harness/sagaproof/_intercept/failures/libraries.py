@@ -4,8 +4,6 @@ Each builder imports a library that is loaded. A protocol without statuses gets 
 temporary error for 429 and 503, an authentication error for 401 and 403, and else a rejected command.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from functools import partial

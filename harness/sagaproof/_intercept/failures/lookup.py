@@ -1,7 +1,5 @@
 """Find the client that a function, method, class, instance or module belongs to."""
 
-from __future__ import annotations
-
 import sys
 from functools import lru_cache, partial
 from types import BuiltinFunctionType, FrameType, FunctionType, MethodType, ModuleType

@@ -1,7 +1,5 @@
 """Find the source of a function, the values of its names, and what a module imports. Nothing is run."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import sys
@@ -9,11 +7,11 @@ import warnings
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from types import CodeType
-from typing import Any, TypeAlias
+from typing import Any
 
 from sagaproof._sandbox.call_sites import source_of
 
-Definition: TypeAlias = ast.FunctionDef | ast.AsyncFunctionDef
+Definition = ast.FunctionDef | ast.AsyncFunctionDef
 
 
 def definition_of(code: CodeType) -> Definition | None:
@@ -33,7 +31,7 @@ def _nodes(filename: str) -> Iterator[ast.AST]:
     try:
         with warnings.catch_warnings(action="ignore"):  # about the user's invalid escapes, for example
             return ast.walk(ast.parse(source_of(filename)))
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return iter(())
 
 

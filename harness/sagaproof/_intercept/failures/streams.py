@@ -1,7 +1,5 @@
 """The streams in the arguments of an HTTP call, which a failed attempt uses up."""
 
-from __future__ import annotations
-
 import inspect
 from collections import deque
 from collections.abc import Iterator, Mapping

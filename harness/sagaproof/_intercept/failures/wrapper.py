@@ -1,7 +1,5 @@
 """Decide from evidence how a mocked function fails, if it belongs to no library of the table."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from functools import lru_cache

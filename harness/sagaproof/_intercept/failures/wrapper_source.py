@@ -5,8 +5,6 @@ library, so that conditions on the status and `except` clauses can be decided. A
 instances, and a `Library` for any of its clients.
 """
 
-from __future__ import annotations
-
 import ast
 import builtins
 import inspect
@@ -17,7 +15,7 @@ import sys
 from collections import ChainMap
 from contextlib import suppress
 from types import FunctionType
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from sagaproof._intercept.failures.assumed import imported_library
 from sagaproof._intercept.failures.construction import construct
@@ -31,7 +29,7 @@ from sagaproof._wire.messages import Effect, Target
 from sagaproof._wire.normalize import is_mock
 from sagaproof._words import effect_of
 
-_Scope: TypeAlias = ChainMap[str, Any]
+type _Scope = ChainMap[str, Any]
 
 UNKNOWN: Final[Any] = object()
 

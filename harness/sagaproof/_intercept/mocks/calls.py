@@ -1,7 +1,5 @@
 """Offer each call of a mock to the handler of intercepted requests."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager, nullcontext

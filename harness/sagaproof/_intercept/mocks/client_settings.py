@@ -1,7 +1,5 @@
 """Find the settings of the HTTP client whose method is mocked. A Mock on a class gets no instance."""
 
-from __future__ import annotations
-
 import inspect
 from collections import ChainMap
 from types import FrameType

@@ -1,7 +1,5 @@
 """Guess whether a call to a mock stands for a call to another system, and whether that one writes."""
 
-from __future__ import annotations
-
 import dis
 import inspect
 import logging

@@ -1,7 +1,5 @@
 """Treat a call to a mock of `requests.post` or a similar function as the HTTP request that it stands for."""
 
-from __future__ import annotations
-
 import dis
 import inspect
 import json

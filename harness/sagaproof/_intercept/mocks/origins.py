@@ -1,7 +1,5 @@
 """Find out what a mock stands for: its name, and the real object if there is one."""
 
-from __future__ import annotations
-
 import builtins
 import inspect
 import sys

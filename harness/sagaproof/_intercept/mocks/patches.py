@@ -1,7 +1,5 @@
 """Watch what tests patch in with `mock.patch`, `mocker` and `monkeypatch`."""
 
-from __future__ import annotations
-
 import inspect
 import pkgutil
 import sys

@@ -4,8 +4,6 @@ A cassette or a list in `side_effect` has the responses of one successful attemp
 ones describe work that has not happened, or belong to other requests.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Read from source code what a function calls, and what is done with the result of a call."""
 
-from __future__ import annotations
-
 import ast
 import io
 import warnings
@@ -61,7 +59,7 @@ def _calls_by_end(filename: str) -> dict[tuple[int | None, int | None], SourceCa
     try:
         with warnings.catch_warnings(action="ignore"):  # about the user's invalid escapes, for example
             tree = ast.parse(source_of(filename))
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return None
     parents = {child: node for node in ast.walk(tree) for child in ast.iter_child_nodes(node)}
     containers: dict[tuple[str, ...], bool] = {}

@@ -1,7 +1,5 @@
 """Find out whether real code uses a library that talks to other systems, without running it."""
 
-from __future__ import annotations
-
 import inspect
 import re
 import sys

@@ -1,7 +1,5 @@
 """Take one request to a mounted fake through the routes of its router, whichever client has sent it."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

@@ -1,8 +1,6 @@
 """The fakes that a test or a run has mounted."""
 
 # ruff: noqa: PLC0415  # respx and httpx are slow to import, and most tests mount nothing
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from types import ModuleType
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Keep a named route for each operation of a fake on a respx router."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from typing import Any

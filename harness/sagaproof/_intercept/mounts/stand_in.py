@@ -4,8 +4,6 @@ The call still goes through the gate. So it keeps its address in plans and gets 
 shows its response without an effect.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Propose other arguments for a call that has failed or changed nothing, as a model would."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence

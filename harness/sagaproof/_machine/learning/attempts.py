@@ -1,7 +1,5 @@
 """Make one fault-free run with a tool call under close watch, and say how far that call got."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

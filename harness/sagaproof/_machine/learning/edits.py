@@ -1,7 +1,5 @@
 """Turn "this place needs such a value" into lessons, and make up the value of a missing field."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Play the user's scripts as probe runs, since their later calls need results that no single probe has."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

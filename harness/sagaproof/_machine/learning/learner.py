@@ -4,8 +4,6 @@ An exception about a response is repaired at once. Guesses and other arguments c
 search has failed, since the tool may just need another one to be called first.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Any, Final

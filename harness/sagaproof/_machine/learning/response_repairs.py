@@ -4,8 +4,6 @@ A repair follows from an exception, which names a field or a type. A guess has l
 only looked at a response, and then given up.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -185,7 +183,7 @@ def _for_constructor(
 def _parameters_of(function: Any) -> list[str]:
     try:
         return list(inspect.signature(function).parameters)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return []
 
 

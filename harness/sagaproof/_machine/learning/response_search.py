@@ -1,7 +1,5 @@
 """Search for the lessons with which a call gets further, and adopt them if no other call suffers."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator
 from typing import Final, NamedTuple
 

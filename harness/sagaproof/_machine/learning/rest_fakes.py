@@ -1,10 +1,8 @@
 """The lessons of all REST fakes of a machine: set them, watch the responses, and describe them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import Any, Final, TypeAlias, get_args
+from typing import Any, Final, get_args
 
 from sagaproof._rest.dialect import RestDialect
 from sagaproof._rest.lessons import Action, Lesson
@@ -13,7 +11,7 @@ from sagaproof._world.system import dialect_of
 from sagaproof._world.world import World
 from sagaproof.errors import UsageError
 
-Lessons: TypeAlias = Mapping[str, tuple[Lesson, ...]]
+type Lessons = Mapping[str, tuple[Lesson, ...]]
 """The lessons of each service, in the order in which they apply."""
 
 _ROUTES_SHOWN: Final = 3
@@ -66,7 +64,7 @@ def parse_lessons(given: Mapping[str, Iterable[Sequence[Any]]]) -> Lessons:
     """Return the lessons that a kept test spells out. Raises `UsageError` if they have another form."""
     try:
         lessons = {name: tuple(Lesson(*one) for one in own) for name, own in given.items()}
-    except (AttributeError, TypeError):
+    except AttributeError, TypeError:
         pass
     else:
         every = [lesson for own in lessons.values() for lesson in own]

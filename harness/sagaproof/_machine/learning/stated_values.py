@@ -1,7 +1,5 @@
 """Read from an error or a description which values it asks for: a format, a choice, an example or a type."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Find the constants with which a line of code compares a value, as in `if body["state"] != "done"`."""
 
-from __future__ import annotations
-
 import dis
 import re
 from collections.abc import Iterator, Mapping

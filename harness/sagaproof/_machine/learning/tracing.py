@@ -1,13 +1,11 @@
 """See the lines that a tool runs, and its exceptions, which it or its framework turns into texts."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections.abc import Callable, Iterator, Sized
 from contextlib import contextmanager
 from types import CodeType, FrameType
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from sagaproof._sandbox.call_sites import is_in_foreign_module, is_of_user
 from sagaproof._sandbox.finalizers import is_finalizing
@@ -15,7 +13,7 @@ from sagaproof._sandbox.patching import Patches
 from sagaproof._sandbox.thread_pools import Job
 from sagaproof.errors import SagaproofError
 
-Line: TypeAlias = tuple[CodeType, int]
+type Line = tuple[CodeType, int]
 
 _NO_ERRORS: Final = (StopIteration, StopAsyncIteration, SagaproofError)
 _ERRORS_MAX: Final = 200

@@ -1,7 +1,5 @@
 """Repair a response by the `ValidationError` of pydantic 1 or 2, which names all wrong fields at once."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Any, NamedTuple

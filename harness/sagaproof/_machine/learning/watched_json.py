@@ -1,7 +1,5 @@
 """See which parts of a response a tool reads, also if it only misses one with `.get()` and raises nothing."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Callable, Iterator, KeysView, Sequence

@@ -4,8 +4,6 @@ If a saga sets `status=pending`, fails and sets `status=open`, only its author k
 open. It gets the benefit of the doubt, and such a restore counts as unverified.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from sagaproof._model.changes import UNKNOWN, Field, FieldChange, names_failure

@@ -1,7 +1,5 @@
 """Compare the course of a run with the fault-free one, to tell the saga's steps from its reactions."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Hashable, Iterable

@@ -11,8 +11,6 @@ judge replaces those guesses. It reads values and their order, and no source lin
 stands only for a write that never succeeds, and that is both a step and a restore by its values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from sagaproof._model.changes import Field, FieldChange, field_changes, names_failure

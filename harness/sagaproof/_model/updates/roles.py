@@ -1,7 +1,5 @@
 """The result of the judge, and how it replaces the guesses of the gate in the events of a run."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import NamedTuple

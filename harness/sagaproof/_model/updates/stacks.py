@@ -1,7 +1,5 @@
 """Keep, for each field, the writes that have not been taken back."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from math import isclose

@@ -1,7 +1,5 @@
 """Collect the attempts to set fields: what each asks for, and which of them are retries of one call."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any

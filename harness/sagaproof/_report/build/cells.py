@@ -1,7 +1,5 @@
 """Determine the state of a grid cell: one kind of fault at one class of points."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import Final

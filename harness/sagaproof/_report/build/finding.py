@@ -1,7 +1,5 @@
 """Build the report of a finding: its timeline, the final state of the world, and replay commands."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from itertools import zip_longest

@@ -1,7 +1,5 @@
 """Build the coverage grid: a row for each class of points, a column for each kind of fault."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from fnmatch import fnmatchcase

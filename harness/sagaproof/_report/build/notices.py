@@ -1,7 +1,5 @@
 """Fill the fields of a scenario that show its notices."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import TypedDict
 

@@ -1,7 +1,5 @@
 """Build the report of each occurrence of a mistake: its place in the source, its severity and its fix."""
 
-from __future__ import annotations
-
 import linecache
 from collections.abc import Collection
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Build the report of a campaign."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,18 +1,15 @@
 """Choose the line at which a problem points: that of the user's step, and not of a helper that it calls."""
 
-from __future__ import annotations
-
 import ast
 import warnings
 from collections.abc import Collection, Sequence
 from functools import lru_cache
 from itertools import pairwise
-from typing import TypeAlias
 
 from sagaproof._model.history import Call, History
 from sagaproof._sandbox.call_sites import source_of
 
-_Function: TypeAlias = ast.FunctionDef | ast.AsyncFunctionDef
+_Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 
 def places_of(call: Call) -> list[str]:
@@ -101,5 +98,5 @@ def _tree_of(source: str | bytes) -> ast.Module:
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")  # such as an invalid escape, which the import has reported
             return ast.parse(source)
-    except (SyntaxError, ValueError):  # the file has changed since it was imported
+    except SyntaxError, ValueError:  # the file has changed since it was imported
         return ast.Module([], [])

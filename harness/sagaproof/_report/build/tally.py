@@ -1,7 +1,5 @@
 """Count the reachable, run, pruned and skipped plans for each number of faults."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The table of all checks of one scenario."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The coverage figure: the cells that a fault can reach, divided by what became of them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Reword the effect of a call, which a report stores as changes to tables, in plain words."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

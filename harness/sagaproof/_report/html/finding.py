@@ -1,7 +1,5 @@
 """View models for the finding cards of the HTML report."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import takewhile

@@ -1,17 +1,15 @@
 """View models for the coverage grid of the HTML report."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import product
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._report.formatting import plural
 from sagaproof._report.html.coverage import LOOKS, Look, shown_state
 from sagaproof._report.schema import FindingPart, GridCellPart, GridPart, GridRowPart
 
-_Position: TypeAlias = tuple[int, int]
+type _Position = tuple[int, int]
 _CRASH: Final = "crash"
 
 

@@ -1,7 +1,5 @@
 """The results of the three central checks of a saga, over all scenarios of a report."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final, Literal, NamedTuple
 

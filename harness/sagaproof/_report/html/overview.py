@@ -1,7 +1,5 @@
 """Totals over all scenarios of a report."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Render the HTML report. It needs no network, and is readable without JavaScript and in print."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """View models for the problems at the top of the HTML report."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Decide which parts of a run's final state are wrong. The page colours only those red."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """The verdict on one scenario. It is a pass only if a check has judged some run."""
 
-from __future__ import annotations
-
 from sagaproof._checks.rules.catalogue import RULES
 from sagaproof._report.findings import new_findings
 from sagaproof._report.schema import CheckPart, ScenarioPart

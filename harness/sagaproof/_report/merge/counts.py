@@ -3,13 +3,11 @@
 The `sum_` functions combine shards. The `best_` functions combine reports that cover the same plans.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from itertools import groupby
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from sagaproof._model.plan import Plan
 from sagaproof._report.build.scenario import check_state
@@ -29,7 +27,6 @@ from sagaproof._report.schema import (
 from sagaproof._search.collector import plan_size
 from sagaproof.errors import SagaproofError
 
-T = TypeVar("T")
 _BOUNDS: Final = ("exact", "by_rule", "lower")
 _CHECKS: Final = ("violated", "held", "not reached", "not applicable")
 _SOMETIMES: Final = ("reached", "not reached", "too few faults", "not applicable")
@@ -44,13 +41,13 @@ def plan_key(text: str) -> tuple[Any, ...]:
         return (1, text.count(","), text)
 
 
-def smallest(found: Iterable[tuple[str | None, T]]) -> T | None:
+def smallest[T](found: Iterable[tuple[str | None, T]]) -> T | None:
     """Return the first value paired with the smallest plan, or None if there is no plan."""
     with_plan = [(plan, beside) for plan, beside in found if plan is not None]
     return min(with_plan, key=lambda pair: plan_key(pair[0]))[1] if with_plan else None
 
 
-def _group(rows: Iterable[tuple[object, T]]) -> list[list[T]]:
+def _group[T](rows: Iterable[tuple[object, T]]) -> list[list[T]]:
     found: dict[object, list[T]] = {}
     for name, row in rows:
         found.setdefault(name, []).append(row)

@@ -1,7 +1,5 @@
 """Merge the coverage grids of several reports."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Final
 

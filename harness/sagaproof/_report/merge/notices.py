@@ -1,9 +1,7 @@
 """Merge the notices of several reports of one scenario. A gap remains only if no shard has closed it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from sagaproof._model.notice import Notice, detail, incomplete, is_uncalled_service, skipped_plans
 from sagaproof._model.plan import Plan
@@ -13,7 +11,7 @@ from sagaproof._search.coverage import never_called, never_taken_back
 from sagaproof._search.sometimes import never_reached, unreachable
 from sagaproof._search.uncalled_services import unused_writes
 
-_GapKey: TypeAlias = tuple[str, str]
+type _GapKey = tuple[str, str]
 
 _LISTS: Final = {"uncompensated": never_taken_back, "uncalled": never_called, "unused": unused_writes}
 """The kinds of gap whose subject lists several names, and how to restate one for fewer names."""

@@ -1,11 +1,9 @@
 """Merge reports independently of their order, and list every disagreement between them as a conflict."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import groupby
-from typing import Final, Literal, NamedTuple, TypeAlias
+from typing import Final, Literal, NamedTuple
 
 from sagaproof._report.merge.grid import RowKey
 from sagaproof._report.merge.scenario import overlay, sum_shards
@@ -14,7 +12,7 @@ from sagaproof._report.schema import ConflictPart, Report, ScenarioPart, TallyPa
 
 __all__ = ["Source", "merge"]
 
-_What: TypeAlias = Literal["settings", "code", "shards"]
+type _What = Literal["settings", "code", "shards"]
 _COUNTED: Final = frozenset({"held", "inert", "pruned"})
 _OVERLAY_NOTE: Final = "they are overlaid, not added up"
 

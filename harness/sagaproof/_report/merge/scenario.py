@@ -1,7 +1,5 @@
 """Merge the reports of one scenario: sum shards, and overlay repeated runs."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

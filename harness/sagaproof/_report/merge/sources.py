@@ -3,8 +3,6 @@
 A merged file embeds its originals, so the result of merging does not depend on order, grouping or overlap.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple

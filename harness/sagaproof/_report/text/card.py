@@ -1,7 +1,5 @@
 """Render a problem or a finding as a plain-text card, with its run and its replay command."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Sequence
 from typing import Final

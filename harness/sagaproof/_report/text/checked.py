@@ -1,7 +1,5 @@
 """Say what a pass has checked: its cells, and how often the three central rules of a saga were judged."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final, TypedDict
 

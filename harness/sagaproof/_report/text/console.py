@@ -1,7 +1,5 @@
 """Render a report for the terminal: headlines, finding cards and the table of scenarios."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from io import StringIO
 from typing import Final

@@ -1,7 +1,5 @@
 """Render a report as JUnit XML, with a suite per scenario and a test case per problem and per check."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from typing import Final

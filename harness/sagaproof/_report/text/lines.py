@@ -1,7 +1,5 @@
 """The plain lines about a scenario that all reports share. A pytest session prints them without rich."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from sagaproof._report.build.tally import skip_reason

@@ -1,7 +1,5 @@
 """Render a report as a Markdown summary for a pull request."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from math import inf

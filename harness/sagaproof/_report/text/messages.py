@@ -1,7 +1,5 @@
 """Sort what a campaign reports besides its problems into gaps, warnings, and notes that need -v."""
 
-from __future__ import annotations
-
 from typing import Final, Literal, NamedTuple
 
 from sagaproof._checks import catalogue

@@ -1,7 +1,5 @@
 """Select the rows of a run to show, and render them as plain text."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Final, NamedTuple
 

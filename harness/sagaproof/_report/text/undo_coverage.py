@@ -1,7 +1,5 @@
 """Summarize the coverage of compensation code: `undo code not reached: billing_saga.py:41-44, 52`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 

@@ -1,11 +1,9 @@
 """Timeline rows for calls: what the client received, and what happened in the system."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from itertools import groupby
-from typing import Final, TypeAlias
+from typing import Final
 
 from sagaproof._model.effect import Change, Effect
 from sagaproof._model.event import (
@@ -30,7 +28,7 @@ from sagaproof._report.formatting import PathShortener, one_line, round_time, sh
 from sagaproof._report.schema import Step
 from sagaproof._report.timeline.faults import FaultIndex
 
-Tables: TypeAlias = Mapping[tuple[str, str], TableInfo]
+type Tables = Mapping[tuple[str, str], TableInfo]
 _RESPONSES: Final[dict[str, str]] = {
     Observed.ANSWER: "ok",
     Observed.REFUSED: "refused",

@@ -1,7 +1,5 @@
 """Timeline rows for agent tool calls, system events, store writes, crashes and restarts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 

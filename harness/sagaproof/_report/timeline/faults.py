@@ -1,7 +1,5 @@
 """Number the faults of a plan in the order in which the run met them, and describe them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from sagaproof._model.event import AtPoint, Choice, StoreWrite

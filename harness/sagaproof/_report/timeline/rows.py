@@ -1,7 +1,5 @@
 """Assemble the timeline of a run, folding consecutive attempts, waits and store writes into single rows."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Any, Final

@@ -3,8 +3,6 @@
 A simulated crash is an exception, so `finally` blocks still run and buffered files are still flushed.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

@@ -4,8 +4,6 @@ The parent stays as it was when the run began. At a crash, the child sends its s
 blocks until the parent kills it.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import pickle

@@ -4,8 +4,6 @@ The state that a killed process sends is passed to the next one without being un
 page that this process touches between two forks has to be copied for the second.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import tempfile
@@ -71,7 +69,7 @@ def _members(container: Iterable[object]) -> list[object]:
 
 def _holds(container: Iterable[object], members: list[object]) -> bool:
     now = _members(container)
-    return len(now) == len(members) and all(map(is_, now, members))
+    return len(now) == len(members) and all(map(is_, now, members, strict=False))
 
 
 def _refill(container: Any, items: list[Any]) -> None:

@@ -5,8 +5,6 @@ It covers the rows and keys of the systems, the durable writes, the journal's le
 kept, because it is sent between processes. Tests use it to compare simulated with real crashes.
 """
 
-from __future__ import annotations
-
 import marshal
 from collections.abc import Callable, Hashable, Iterator
 from hashlib import blake2b

@@ -3,8 +3,6 @@
 Event handlers, tasks, threads and wrapped callables belong to their process and are not transferred.
 """
 
-from __future__ import annotations
-
 import io
 import pickle
 import sys

@@ -1,7 +1,5 @@
 """Send plans to a worker pool in batches and return the results in order."""
 
-from __future__ import annotations
-
 import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterator, Sequence
@@ -9,7 +7,7 @@ from concurrent.futures import BrokenExecutor, Future
 from contextlib import ExitStack, closing
 from itertools import islice
 from math import ceil
-from typing import Any, Final, Protocol, TypeAlias
+from typing import Any, Final, Protocol
 
 from sagaproof._intercept.network_guard import unguarded
 from sagaproof._model.plan import Plan
@@ -33,7 +31,7 @@ _BATCHES: Final = 3
 
 _AHEAD: Final = 2
 
-Batch: TypeAlias = "Sequence[Plan] | Sequence[Pair] | Sequence[Run]"
+type Batch = "Sequence[Plan] | Sequence[Pair] | Sequence[Run]"
 
 
 class BatchLost(Exception):
@@ -93,7 +91,7 @@ class BatchExecutor:
             self._opened.enter_context(unguarded())
         return self._opened.enter_context(closing(self._open_pool()))
 
-    def run(self, script: str, plans: Iterator[Plan], count: int) -> Generator[BatchResult, None, None]:
+    def run(self, script: str, plans: Iterator[Plan], count: int) -> Generator[BatchResult]:
         """Run plans, timing the first one locally to choose a batch size."""
         if self._local is not None and not self._min_size:
             began = time.perf_counter()
@@ -105,7 +103,7 @@ class BatchExecutor:
             return
         yield from self._in_order("run", script, plans, count)
 
-    def compare(self, script: str, pairs: Sequence[Pair]) -> Generator[bool, None, None]:
+    def compare(self, script: str, pairs: Sequence[Pair]) -> Generator[bool]:
         """Compare pairs, locally if they are too few for a batch."""
         if self._local is not None and len(pairs) < max(1, self._min_size):
             yield from self._local.compare(script, pairs)

@@ -1,7 +1,5 @@
 """Run batches on a Dask cluster."""
 
-from __future__ import annotations
-
 from concurrent.futures import BrokenExecutor, CancelledError, Future
 from concurrent.futures import TimeoutError as FutureTimeout
 from contextlib import suppress

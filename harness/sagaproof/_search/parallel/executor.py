@@ -1,7 +1,5 @@
 """The interface for running plans, its in-process implementation, and the worker side of a pool."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable, Iterator, Sequence
 from functools import partial
 from typing import NamedTuple, Protocol
@@ -60,10 +58,10 @@ class MadeRuns(NamedTuple):
 class PlanExecutor(Protocol):
     """Runs the plans of one campaign. Scripts go by name, and their fault-free runs are made beforehand."""
 
-    def run(self, script: str, plans: Iterator[Plan], count: int, /) -> Generator[BatchResult, None, None]:
+    def run(self, script: str, plans: Iterator[Plan], count: int, /) -> Generator[BatchResult]:
         """Consume `count` plans lazily and yield their results in order."""
 
-    def compare(self, script: str, pairs: Sequence[Pair], /) -> Generator[bool, None, None]:
+    def compare(self, script: str, pairs: Sequence[Pair], /) -> Generator[bool]:
         """Yield lazily whether each pair behaves alike."""
 
     def close(self) -> None:
@@ -148,12 +146,12 @@ class LocalExecutor:
         self._worker = worker
         self._evaluator = evaluator
 
-    def run(self, script: str, plans: Iterator[Plan], _count: int) -> Generator[BatchResult, None, None]:
+    def run(self, script: str, plans: Iterator[Plan], _count: int) -> Generator[BatchResult]:
         """Run plans one at a time."""
         for plan in plans:
             yield BatchResult([self._evaluator.evaluate(self._worker.history(script, plan))])
 
-    def compare(self, script: str, pairs: Sequence[Pair]) -> Generator[bool, None, None]:
+    def compare(self, script: str, pairs: Sequence[Pair]) -> Generator[bool]:
         """Compare pairs one at a time."""
         for pair in pairs:
             yield behave_alike(pair, partial(self._worker.history, script), self._evaluator.judge)

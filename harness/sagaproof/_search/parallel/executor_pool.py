@@ -4,8 +4,6 @@ Whether the executor uses threads, processes or machines, each task passes its b
 which the campaign is set up once, since runs need a process without foreign threads.
 """
 
-from __future__ import annotations
-
 import os
 import pickle
 import struct
@@ -160,7 +158,7 @@ class WorkerProcess:
         try:
             self._process.stdin.close()
             return self._process.wait(timeout=1)
-        except (BrokenPipeError, subprocess.TimeoutExpired):
+        except BrokenPipeError, subprocess.TimeoutExpired:
             self._process.kill()
             return self._process.wait()
 

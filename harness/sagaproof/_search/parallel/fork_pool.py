@@ -1,7 +1,5 @@
 """Run batches in forks of this process, which inherit the campaign and its fixtures."""
 
-from __future__ import annotations
-
 import gc
 import multiprocessing
 import signal

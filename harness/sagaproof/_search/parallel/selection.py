@@ -1,7 +1,5 @@
 """Choose the executor for the settings of a campaign."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial

@@ -1,12 +1,10 @@
 """Cases, which hold what a person needs to settle a saga, and the desks that receive them."""
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
-from typing import Any, Final, Literal, Protocol, Self, TypeAlias, runtime_checkable
+from typing import Any, Final, Literal, Protocol, Self, runtime_checkable
 
 from sagaproof.saga._cases.steps import (
     CaseStep,
@@ -199,7 +197,7 @@ def build_case(
     )
 
 
-Opened: TypeAlias = str | Awaitable[str | None] | None
+type Opened = str | Awaitable[str | None] | None
 """The desk's own reference for a case, if it has one; an awaitable of that for an async desk."""
 
 _LOG: Final = logging.getLogger("sagaproof.saga.desk")

@@ -1,7 +1,5 @@
 """Redact the output of one saga, using the configured field names and the secrets in its arguments."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any, Final

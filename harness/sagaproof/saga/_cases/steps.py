@@ -1,17 +1,15 @@
 """The steps of a case, and the report sections and to-do list that are derived from them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 from sagaproof.saga._text import on_one_line
 from sagaproof.saga.journal import to_text
 
-StepOutcome: TypeAlias = Literal["ok", "failed, not applied", "unknown", "partial"]
+type StepOutcome = Literal["ok", "failed, not applied", "unknown", "partial"]
 
-UndoOutcome: TypeAlias = Literal[
+type UndoOutcome = Literal[
     "undone",
     "failed",  # abandoned: the effect remains
     "unknown",  # it was sent, and may or may not have worked

@@ -6,18 +6,13 @@ A write cannot be cancelled once it has begun, so waiting for the journal is nev
 cancellation that arrives meanwhile is raised at the task's next `checkpoint` or ordinary suspension.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextvars import ContextVar, copy_context
-from typing import Any, Final, ParamSpec, Protocol, TypeVar
+from typing import Any, Final, Protocol
 from weakref import WeakSet
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 MAY_BLOCK: Final = ContextVar("MAY_BLOCK", default=False)
 """Whether the caller is a synchronous method of `AsyncRuntime`, which cannot suspend."""
@@ -41,7 +36,7 @@ class Mutex(Protocol):
 class Access:
     """Calls the journal directly, and never suspends."""
 
-    async def run(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    async def run[**P, T](self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Call a function that uses the journal."""
         return function(*args, **kwargs)
 
@@ -74,7 +69,7 @@ class _ThreadedAccess(Access):
         # One thread is enough, since SQLite has one writer at a time.
         self._threads = ThreadPoolExecutor(1, thread_name_prefix="saga-journal")
 
-    async def run(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    async def run[**P, T](self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         is_exiting = not threading.main_thread().is_alive()  # executors then refuse work
         if MAY_BLOCK.get() or is_exiting or _is_in_virtual_time():
             return function(*args, **kwargs)
@@ -161,11 +156,11 @@ async def checkpoint() -> None:
         await asyncio.sleep(0)
 
 
-async def then_checkpoint(work: Coroutine[Any, Any, T]) -> T:
+async def then_checkpoint[T](work: Coroutine[Any, Any, T]) -> T:
     """Run an entry point of the engine. A deferred cancellation must not hit the caller's later code."""
     try:
         result = await work
-    except (Exception, asyncio.CancelledError):
+    except Exception, asyncio.CancelledError:
         await checkpoint()
         raise
     await checkpoint()

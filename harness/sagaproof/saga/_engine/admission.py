@@ -1,7 +1,5 @@
 """Admit a call: validate it, detect repeats, apply the pivot rules and journal its intent."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Hold an irreversible call until a person approves exactly that call, for one use."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from sagaproof.saga._cases.case import Case

@@ -1,7 +1,5 @@
 """Run an operation under a retry policy, honouring Retry-After (RFC 9110, 10.2.3)."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Awaitable, Callable, Hashable
 from typing import Any

@@ -1,7 +1,5 @@
 """Execute the agent's calls, singly or concurrently, and record their outcomes."""
 
-from __future__ import annotations
-
 from asyncio import CancelledError
 from collections.abc import Callable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Compensate a saga: undo its calls, newest first, journalling and verifying each undo."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from sagaproof.saga._engine.attempts import Attempts

@@ -1,7 +1,5 @@
 """Coordinate the sagas of one runtime: start, find and recover them, and route decisions."""
 
-from __future__ import annotations
-
 import gc
 import logging
 import threading
@@ -138,7 +136,7 @@ class Coordinator:
         _require_valid_id(saga)
         try:
             return await self._find(saga)
-        except (UnreadableJournal, SagaMisuse):
+        except UnreadableJournal, SagaMisuse:
             # An operator may have settled a saga whose records are corrupt or missing.
             state = await self._run(written_off_state, self.config, saga)
             if state is None:

@@ -1,7 +1,5 @@
 """The state of one running saga, and the configuration that the sagas of a runtime share."""
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

@@ -3,8 +3,6 @@
 A decision is journalled before it is acted on. Whichever runner is working on the saga then applies it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any
 

@@ -3,8 +3,6 @@
 Until then, an equal call is a repeat if the caller has left, and a second call if it is still waiting.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Final

@@ -1,7 +1,5 @@
 """Distinguish the driver of a saga from a second delivery of its request in the same runtime."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from contextvars import ContextVar
@@ -47,7 +45,7 @@ class Driver:
     def _is_current(self) -> bool:
         try:
             _PROBE.reset(self._token)  # a token is valid only in the context that made it
-        except (ValueError, RuntimeError):
+        except ValueError, RuntimeError:
             return False
         self._token = _PROBE.set(None)
         return True

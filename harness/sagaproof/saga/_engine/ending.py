@@ -1,7 +1,5 @@
 """End a saga exactly once, by completing or compensating it, and describe how it ended."""
 
-from __future__ import annotations
-
 from asyncio import CancelledError
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Journal cases and deliver them to the desk, report parked sagas, and close sagas."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import Any

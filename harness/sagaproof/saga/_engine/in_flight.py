@@ -1,7 +1,5 @@
 """Track the calls of a saga that are in flight, and let threads or tasks wait for them."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Compute the age of an idempotency key, unless the clock is unreliable."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from typing import Final

@@ -1,7 +1,5 @@
 """Hold the lease of one saga, and append its records under that lease."""
 
-from __future__ import annotations
-
 from asyncio import CancelledError
 from collections.abc import Callable
 from typing import Final

@@ -8,8 +8,6 @@ depends on an unknown order is escalated. A convergent call can avoid that, sinc
 once the first key is used up, so that its request cannot arrive late, the call is sent anew.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

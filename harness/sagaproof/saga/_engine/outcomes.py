@@ -1,7 +1,5 @@
 """Journal the outcomes of calls, and resolve unknown ones with the `lookup` and `fence` hooks."""
 
-from __future__ import annotations
-
 from functools import partial as bound
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Allow an irreversible call only when the outcome of every earlier call is known."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 

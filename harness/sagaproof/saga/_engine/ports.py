@@ -4,8 +4,6 @@ The engine is written as coroutines. With a `SyncPort` they never suspend, and `
 event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import inspect
@@ -15,13 +13,11 @@ import time
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from contextlib import AbstractContextManager
 from contextvars import ContextVar
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from sagaproof.saga._engine.access import MAY_BLOCK, checkpoint
 from sagaproof.saga._engine.telemetry import Attempt, observed
 from sagaproof.saga.errors import SagaMisuse
-
-T = TypeVar("T")
 
 
 class Latch(Protocol):
@@ -43,7 +39,7 @@ class Port(Protocol):
     async def sleep(self, seconds: float) -> None:
         """Wait between two attempts."""
 
-    async def gather(self, work: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
+    async def gather[T](self, work: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
         """Run coroutines concurrently. Once all have ended, raise an error if any failed."""
 
     def latch(self) -> Latch:
@@ -63,7 +59,7 @@ class Port(Protocol):
         """Whether the engine is repeating work that it has logged before."""
 
 
-def run_sync(work: Coroutine[Any, Any, T]) -> T:
+def run_sync[T](work: Coroutine[Any, Any, T]) -> T:
     """Run an engine coroutine to completion. With a `SyncPort` it never suspends."""
     try:
         work.send(None)
@@ -74,7 +70,7 @@ def run_sync(work: Coroutine[Any, Any, T]) -> T:
     raise SagaMisuse("something was awaited in a sync saga. Use AsyncRuntime for async tools and hooks")
 
 
-def run_blocking(work: Coroutine[Any, Any, T]) -> T:
+def run_blocking[T](work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine of an async runtime that waits for nothing but the journal, in this thread."""
     token = MAY_BLOCK.set(True)
     try:
@@ -124,7 +120,7 @@ class SyncPort(_ProcessPort):
         if seconds > 0:
             time.sleep(seconds)  # noqa: ASYNC251 - there is no event loop to block
 
-    async def gather(self, work: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
+    async def gather[T](self, work: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
         """Run each coroutine in a thread, with a copy of the current context variables."""
         if len(work) < 2:
             return [await coroutine for coroutine in work]
@@ -204,7 +200,7 @@ class LoopPort(_ProcessPort):
         """Sleep without blocking the loop."""
         await asyncio.sleep(seconds)
 
-    async def gather(self, work: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
+    async def gather[T](self, work: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
         """Run each coroutine as a task. On cancellation, cancel all and wait for them before raising."""
         if len(work) < 2:
             return [await coroutine for coroutine in work]
@@ -235,7 +231,7 @@ class _TaskLatch:
         await self._event.wait()
 
 
-async def shielded(work: Coroutine[Any, Any, T]) -> T:
+async def shielded[T](work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine to completion, deferring any cancellation until it is done."""
     task = asyncio.ensure_future(_run_shielded(work))
     # At shutdown `asyncio.run` cancels and awaits all registered tasks. Hide this one from it; the
@@ -253,6 +249,6 @@ async def shielded(work: Coroutine[Any, Any, T]) -> T:
     return result
 
 
-async def _run_shielded(work: Coroutine[Any, Any, T]) -> T:
+async def _run_shielded[T](work: Coroutine[Any, Any, T]) -> T:
     _IS_SHIELDED.set(True)  # seen by this task and those that it starts
     return await work

@@ -1,7 +1,5 @@
 """Resume sagas after a restart, park those that cannot be resumed, and write off unreadable ones."""
 
-from __future__ import annotations
-
 import gc
 import logging
 from asyncio import CancelledError
@@ -145,7 +143,7 @@ class Recovery:
     async def _recover(self, core: Core, lease: Lease) -> None:
         try:
             await recover_saga(core)
-        except (JournalError, CancelledError):
+        except JournalError, CancelledError:
             with suppress(JournalError):
                 await self.config.access.run(self.leases.settle, [lease])  # not the fault of the saga
             raise

@@ -1,7 +1,5 @@
 """One pass of the loop that recovers the sagas which other runners have left behind."""
 
-from __future__ import annotations
-
 import logging
 import math
 import traceback

@@ -1,7 +1,5 @@
 """Derive the case of a saga and its outstanding work from its state."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from itertools import islice

@@ -4,8 +4,6 @@ Only ids, names and the class of an error are reported. Arguments, results and e
 that no redaction knows of.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 from collections.abc import Iterator

@@ -5,8 +5,6 @@ handler retries "charge-1" as "charge-2", and is later run again from the top. I
 time, it would be a second charge. So the next call's record lists it, and it is refused again.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from itertools import takewhile

@@ -1,7 +1,5 @@
 """Create, open, validate and migrate the SQLite database of a journal."""
 
-from __future__ import annotations
-
 import os
 import sqlite3
 import tempfile

@@ -5,8 +5,6 @@ one kernel. Each holds a shared lock on a file beside the journal, which names t
 its process, so any host can take over a journal that nobody has open.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import platform

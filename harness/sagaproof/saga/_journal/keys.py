@@ -1,7 +1,5 @@
 """Derive unique idempotency keys for calls, undos and cases."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

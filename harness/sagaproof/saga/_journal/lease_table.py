@@ -1,7 +1,5 @@
 """The SQLite `lease` table: one row for each saga that is claimed, parked or written off."""
 
-from __future__ import annotations
-
 import json
 import sqlite3
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Leases, which give each saga one runner at a time, and the clock and liveness checks behind them."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import sys

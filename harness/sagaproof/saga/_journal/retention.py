@@ -1,7 +1,5 @@
 """Delete the sagas of a SQLite journal that finished long ago."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Iterator

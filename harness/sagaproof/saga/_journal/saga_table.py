@@ -5,8 +5,6 @@ share the file during a deployment or after a rollback.
 """
 
 # ruff: noqa: S608  # the statements are built from constants
-from __future__ import annotations
-
 from typing import Final
 
 _NOW: Final = "(julianday('now') - 2440587.5) * 86400"

@@ -5,10 +5,8 @@ completed order from being charged twice, but the later run must not refund that
 refund, the first response would make an unpaid order look paid.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
-from typing import Final, Literal, TypeAlias, TypedDict
+from typing import Final, Literal, TypedDict
 
 from sagaproof.saga._journal.keys import DESK_PREFIX, join_key
 from sagaproof.saga._journal.state import SagaState, StepState, UndoState, case_name
@@ -25,7 +23,7 @@ class SpentKey(TypedDict):
     keep_s: float | None  # how long the entry matters after the saga was closed; None for no limit
 
 
-SpentKeys: TypeAlias = Mapping[str, SpentKey]
+type SpentKeys = Mapping[str, SpentKey]
 
 SPENT_KEY_TABLE: Final = (
     (

@@ -1,7 +1,5 @@
 """The SQLite journal, and a read-only view of it."""
 
-from __future__ import annotations
-
 import math
 import os
 import re

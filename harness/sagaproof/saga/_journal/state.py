@@ -1,7 +1,5 @@
 """The state of a saga, folded from its records in the same way before and after a restart."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from enum import StrEnum

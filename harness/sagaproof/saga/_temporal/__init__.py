@@ -1,7 +1,5 @@
 """Run the engine inside a Temporal workflow. Importing this package checks that a suitable SDK is there."""
 
-from __future__ import annotations
-
 try:
     import temporalio
     from temporalio.workflow import Info

@@ -1,7 +1,5 @@
 """Run the user's tools, hooks and desk as activities, and classify their errors where they are raised."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import inspect
@@ -11,7 +9,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from temporalio import activity
 
@@ -28,8 +26,8 @@ from sagaproof.saga.errors import NotApplied
 from sagaproof.saga.redaction import redact_text, secrets_in
 from sagaproof.saga.tool import Step, Tool
 
-Json: TypeAlias = dict[str, Any]
-Activity: TypeAlias = Callable[[Json], Awaitable[Json]]
+type Json = dict[str, Any]
+type Activity = Callable[[Json], Awaitable[Json]]
 
 _LOG: Final = logging.getLogger("sagaproof.saga")
 

@@ -1,7 +1,5 @@
 """Send a person's decision to the workflow of a saga."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from temporalio.client import Client, WorkflowUpdateFailedError

@@ -5,8 +5,6 @@ blocks. Its only public hook is an interceptor, which each worker would have to 
 the closing command out of the SDK's private list, and puts it back once the sagas have ended.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import MutableSequence
 from typing import Any, Final, Protocol

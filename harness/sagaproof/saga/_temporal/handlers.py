@@ -1,7 +1,5 @@
 """The sagas of one workflow run: their ids, the query for their state and the update for decisions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace

@@ -3,11 +3,9 @@
 The figures decide when activities are scheduled, so they are workflow code. See CONTRIBUTING.md.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
-from typing import Final, Literal, TypeAlias
+from typing import Final, Literal
 
 from temporalio import workflow
 
@@ -16,7 +14,7 @@ from sagaproof.saga._temporal.port import until
 PATCH: Final = "sagaproof-limits"
 FULL: Final = "the workflow's history is close to Temporal's limit"
 
-Purpose: TypeAlias = Literal["call", "ending", "case"]
+type Purpose = Literal["call", "ending", "case"]
 """A call must leave room for the endings of all sagas, and an ending for a case. A case is always sent."""
 
 

@@ -1,20 +1,16 @@
 """The engine's port and journal, in a form that is deterministic inside a workflow."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from temporalio import workflow
 
 from sagaproof.saga._engine.ports import Latch, raise_most_severe
 from sagaproof.saga._engine.telemetry import Attempt, logged
 from sagaproof.saga.journal import Record, as_json
-
-T = TypeVar("T")
 
 _LOG: Final = workflow.LoggerAdapter(logging.getLogger("sagaproof.saga.calls"), None)
 """Adds the workflow to each record, and is silent during a replay."""
@@ -74,7 +70,7 @@ class WorkflowPort:
         with logged(attempt, _LOG):
             pass
 
-    async def gather(self, work: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
+    async def gather[T](self, work: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
         """Run each coroutine as a task, and wait for all."""
         if len(work) < 2:
             return [await coroutine for coroutine in work]
@@ -98,7 +94,7 @@ class _Latch:
         await workflow.wait_condition(lambda: self._is_open)
 
 
-async def uninterrupted(work: Coroutine[Any, Any, T]) -> T:
+async def uninterrupted[T](work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine to completion, deferring a cancellation until it is done.
 
     An eviction from the worker's cache arrives as a cancellation too, and must not be deferred. From then on
@@ -124,7 +120,7 @@ async def until(condition: Callable[[], bool]) -> None:
             await workflow.wait_condition(condition)
 
 
-def start_task(work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+def start_task[T](work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
     """Start a task that an eviction ends quietly."""
     try:
         workflow.random()  # raises during an eviction; so would create_task, but after scheduling the task

@@ -1,7 +1,5 @@
 """Give the engine tools, hooks and a desk that schedule activities instead of doing the work."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """`TemporalRuntime`: one declaration for the worker's activities and the workflow's sagas."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable
 from dataclasses import replace

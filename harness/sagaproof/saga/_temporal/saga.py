@@ -1,7 +1,5 @@
 """A saga inside a workflow, which waits for people instead of returning to be resumed."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import suppress

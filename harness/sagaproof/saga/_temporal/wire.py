@@ -3,8 +3,6 @@
 All of it is stored in the histories of open workflows. See CONTRIBUTING.md before changing any of it.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Classify the error of a call as definite, transient or ambiguous."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC
 from email.utils import parsedate_to_datetime
@@ -138,14 +136,14 @@ def retry_after(error: Exception, now: float) -> float | None:
         return None
     try:
         return max(0.0, float(requested))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return _seconds_until(str(requested), now)
 
 
 def _seconds_until(date: str, now: float) -> float | None:
     try:
         moment = parsedate_to_datetime(date)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     # HTTP dates are always in UTC.
     moment = moment if moment.tzinfo else moment.replace(tzinfo=UTC)

@@ -1,7 +1,5 @@
 """Inspect the errors of client libraries by class name and attribute, without importing them."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator, Mapping
 from functools import lru_cache

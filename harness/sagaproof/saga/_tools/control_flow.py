@@ -1,7 +1,5 @@
 """Recognize how a tool steers its agent framework, without importing the framework."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import Final
 

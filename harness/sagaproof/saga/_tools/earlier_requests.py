@@ -1,11 +1,9 @@
 """Find the redirects and retries that preceded the request which an error describes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from enum import Enum
 from types import FrameType
-from typing import Final, TypeAlias
+from typing import Final
 
 from sagaproof.saga._tools.client_errors import (
     attribute,
@@ -30,7 +28,7 @@ class Earlier(Enum):
     RETRY = "retry"
 
 
-IsRefusal: TypeAlias = Callable[[int], bool]
+type IsRefusal = Callable[[int], bool]
 """Whether an HTTP status proves that its request was not applied."""
 
 _CLIENTS: Final = frozenset({"httpx", "requests", "urllib3", "aiohttp", "botocore", "stripe"})

@@ -1,7 +1,5 @@
 """The parameter through which a tool or a hook receives its idempotency key."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable
 from typing import Any, Final
@@ -14,6 +12,6 @@ def takes_key(function: Callable[..., Any]) -> bool:
     """Return whether a function has a keyword-only parameter `key`."""
     try:
         found = inspect.signature(function).parameters.get(KEY)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return False
     return found is not None and found.kind is found.KEYWORD_ONLY

@@ -1,14 +1,12 @@
 """Follow the `ref` of a tool into a response: one name, or a dotted path such as `data.0.id`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
-from typing import Any, TypeAlias
+from typing import Any
 
 from sagaproof.saga._tools.client_errors import attribute
 
-Path: TypeAlias = tuple[str, ...]
+type Path = tuple[str, ...]
 
 
 def reference_path(value: object, ref: str, response: object = None) -> Path:

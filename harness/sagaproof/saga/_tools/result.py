@@ -1,7 +1,5 @@
 """The result of a call, as reported to the agent."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 from enum import StrEnum

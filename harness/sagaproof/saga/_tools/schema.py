@@ -1,7 +1,5 @@
 """Validate a tool's arguments with a pydantic model, by default derived from its signature."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Mapping
 from contextlib import suppress

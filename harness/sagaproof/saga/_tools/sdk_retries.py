@@ -4,8 +4,6 @@ The evidence is mostly in the local variables of the traceback. If an error has 
 version or variables are not recognized, nothing is proven and an earlier request is assumed.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Mapping
 from functools import cache

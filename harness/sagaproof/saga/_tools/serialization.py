@@ -1,7 +1,5 @@
 """Convert responses to JSON for the journal, and check that arguments survive the round trip."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import math
@@ -172,7 +170,7 @@ def is_plain(value: object) -> bool:
 def is_same(one: Any, other: Any) -> bool:
     """Compare by content. A tuple equals the list that it becomes in JSON."""
     if isinstance(one, list | tuple) and isinstance(other, list | tuple):
-        return len(one) == len(other) and all(map(is_same, one, other))
+        return len(one) == len(other) and all(map(is_same, one, other, strict=False))
     if isinstance(one, Mapping) and isinstance(other, Mapping):
         return one.keys() == other.keys() and all(is_same(one[name], other[name]) for name in one)
     if one is not other and type(one) is type(other) and (fields := _attributes(one)) is not None:
@@ -202,9 +200,11 @@ def with_sorted_sets(plain: Any, python: Any) -> Any:
     if isinstance(plain, list) and isinstance(python, set | frozenset):
         return _sorted(plain)
     if isinstance(plain, list) and isinstance(python, list | tuple) and len(plain) == len(python):
-        return list(map(with_sorted_sets, plain, python))
+        return list(map(with_sorted_sets, plain, python, strict=False))
     if isinstance(plain, dict) and isinstance(python, dict) and len(plain) == len(python):
-        return dict(zip(plain, map(with_sorted_sets, plain.values(), python.values()), strict=True))
+        return dict(
+            zip(plain, map(with_sorted_sets, plain.values(), python.values(), strict=False), strict=True)
+        )
     return plain
 
 

@@ -1,7 +1,5 @@
 """A depot with all that the fault table asks of an operation, and two ways of calling it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from typing import Any, ClassVar

@@ -1,7 +1,5 @@
 """A saga that is cancelled at one of its calls: where it waits for it, or where it waits next."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """Every kind of fault: what the world then holds, and what the caller sees, directly and over HTTP."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 

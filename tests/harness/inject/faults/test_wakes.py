@@ -1,7 +1,5 @@
 """What comes of a fault after its own answer: for other calls, for clocks, for the key, for the undo."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from email.utils import parsedate_to_datetime
 

@@ -1,7 +1,5 @@
 """A page in Chromium, opened from a file, with all that it asked for and complained of written down."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Callable, Iterator

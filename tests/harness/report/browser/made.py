@@ -1,7 +1,5 @@
 """Reports as large as one likes, made by hand, with cells in every state."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from tests.harness.report.browser.made_finding import CHECKS, SYSTEMS, finding

@@ -1,7 +1,5 @@
 """A finding with all its parts, made by hand."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pydantic import JsonValue

@@ -1,18 +1,14 @@
 """A report with the same poison in every text that may come from a saga or a world."""
 
-from __future__ import annotations
-
 import types
-from typing import Any, Literal, TypeVar, get_args, get_origin
+from typing import Any, Literal, get_args, get_origin
 
 from pydantic import BaseModel
 
 __all__ = ["poisoned"]
 
-Part = TypeVar("Part", bound=BaseModel)
 
-
-def poisoned(part: Part, poison: str) -> Part:
+def poisoned[Part: BaseModel](part: Part, poison: str) -> Part:
     """The part with the poison in every text that may come from a saga or a world."""
     changes = {}
     for name, field in type(part).model_fields.items():

@@ -1,7 +1,5 @@
 """Search and filters leave what fits, say how many that are, and give all back."""
 
-from __future__ import annotations
-
 import pytest
 from playwright.sync_api import expect
 from tests.harness.report.browser.conftest import Open

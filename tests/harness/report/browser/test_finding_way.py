@@ -1,7 +1,5 @@
 """A reader comes from a problem to its findings, from a cell to what was found there, and back."""
 
-from __future__ import annotations
-
 import pytest
 from playwright.sync_api import expect
 from tests.harness.report.browser.conftest import Open

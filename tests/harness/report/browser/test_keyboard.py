@@ -1,7 +1,5 @@
 """All of the page can be reached and done without a mouse."""
 
-from __future__ import annotations
-
 import pytest
 from playwright.sync_api import expect
 from tests.harness.report.browser.conftest import Open

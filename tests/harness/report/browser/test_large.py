@@ -1,7 +1,5 @@
 """A report of 5,000 cells and 200 findings is a small page. `tests.bench.report_page` times it."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import pytest

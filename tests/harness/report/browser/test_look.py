@@ -1,7 +1,5 @@
 """Light, dark, narrow and on paper: the page can be read, and axe finds nothing grave."""
 
-from __future__ import annotations
-
 from typing import Final, Literal
 
 import pytest

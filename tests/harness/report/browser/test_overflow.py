@@ -1,7 +1,5 @@
 """With everything unfolded, no box is wider than its place. Only a grid may scroll, on a narrow screen."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

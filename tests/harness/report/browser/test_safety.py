@@ -1,7 +1,5 @@
 """No text of a saga or a world becomes part of the page, whatever is in it; it is read as it stands."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import pytest

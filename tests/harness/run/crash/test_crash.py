@@ -1,7 +1,5 @@
 """The simulated crash: where the process dies, what is refused to the dead, and how a new one goes on."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import threading

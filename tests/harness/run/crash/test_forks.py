@@ -1,7 +1,5 @@
 """A process is forked while the last one still dies, and runs no code of the saga before that is gone."""
 
-from __future__ import annotations
-
 import os
 from typing import Any
 

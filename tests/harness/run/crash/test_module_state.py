@@ -1,7 +1,5 @@
 """A process that is killed in earnest forgets its globals, also what earlier runs have left in them."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """The real crash: what a process leaves behind that is killed, and what it takes along."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

@@ -1,7 +1,5 @@
 """What a process hands over: values as they are, systems by name, and a text for what cannot travel."""
 
-from __future__ import annotations
-
 import io
 import pickle
 import threading

@@ -1,7 +1,5 @@
 """A Dask cluster finds what one process finds, byte for byte, also when it loses a worker on the way."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Workers find what one process finds, byte for byte, and lose nothing when one of them dies."""
 
-from __future__ import annotations
-
 import json
 import multiprocessing
 import os

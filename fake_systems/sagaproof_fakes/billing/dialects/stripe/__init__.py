@@ -1,7 +1,5 @@
 """Billing as Stripe's v1 API."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """The currencies that Stripe supports, and its limits and rounding of amounts."""
 
-from __future__ import annotations
-
 from decimal import ROUND_HALF_UP, Decimal
 from typing import Final
 

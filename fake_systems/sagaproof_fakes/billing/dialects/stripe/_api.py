@@ -1,13 +1,11 @@
 """The rules that all routes of Stripe share: parameters, accounts, errors, idempotency, lists and events."""
 
-from __future__ import annotations
-
 import copy
 import functools
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Reversible, Sequence
 from itertools import islice
-from typing import Any, ClassVar, Final, TypeVar, cast
+from typing import Any, ClassVar, Final, cast
 
 from sagaproof import Refusal, Table, operation
 from sagaproof.dialects import Dialect
@@ -19,8 +17,6 @@ from sagaproof_fakes.billing.dialects.stripe._parameters import PARAMETERS
 from sagaproof_fakes.billing.dialects.stripe._schema import Parser
 from sagaproof_fakes.billing.dialects.stripe._versions import default_version
 from sagaproof_fakes.billing.dialects.stripe._webhooks import EVENT_TYPES, Webhook, previous_attributes
-
-Method = TypeVar("Method", bound=Callable[..., Any])
 
 PLATFORM: Final = "platform"
 """The account of a request without `Stripe-Account`."""
@@ -83,7 +79,7 @@ _COMPARISONS: Final[dict[str, Callable[[int, int], bool]]] = {
 _PARAMETER: Final = re.compile(r"(?:No such |needs '|\w: )(\w+)(?:: |'$| is )")
 
 
-def endpoint(*, route: str, **options: Any) -> Callable[[Method], Method]:
+def endpoint[Method: Callable[..., Any]](*, route: str, **options: Any) -> Callable[[Method], Method]:
     """Declare an operation whose method gets its arguments converted as `PARAMETERS` says."""
 
     def declare(method: Method) -> Method:

@@ -1,7 +1,5 @@
 """The life of a subscription: its periods, their invoices, and its end."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """What the customer does in the browser: pay on one of Stripe's pages or forms, or cancel in the portal."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable
 from typing import Any, Final

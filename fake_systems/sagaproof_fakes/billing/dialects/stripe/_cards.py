@@ -1,7 +1,5 @@
 """Stripe's payment methods, tokens, sources and setup intents. A card's id says whether it is declined."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final

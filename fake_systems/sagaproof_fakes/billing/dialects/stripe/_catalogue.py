@@ -1,7 +1,5 @@
 """Stripe's products, prices, plans, coupons and promotion codes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Reversible, Sequence
 from decimal import Decimal
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Stripe's hosted pages: Checkout sessions, payment links and the billing portal."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """How an invoice is finalized and paid, whether a request, the customer or Stripe's schedule causes it."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from sagaproof_fakes._records import Row

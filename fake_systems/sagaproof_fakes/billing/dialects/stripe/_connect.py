@@ -1,7 +1,5 @@
 """Stripe's connected accounts, and the money that moves to them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from typing import Any, Final

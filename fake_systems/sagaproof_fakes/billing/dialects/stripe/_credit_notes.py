@@ -1,7 +1,5 @@
 """Stripe's credit notes."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from sagaproof import Refusal
@@ -138,7 +136,7 @@ class CreditNotes(Invoices):
             whole = billed[line["invoice_line_item"]]
             units = whole["quantity"] or 1
             return times(whole["amount"], int(line.get("quantity", units)) / units)
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             raise invalid(f"The line {line} has no amount, and names no line of the invoice.") from None
 
     def _give_back(

@@ -1,7 +1,5 @@
 """Stripe's customers and their balance transactions."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from sagaproof.dialects import variant

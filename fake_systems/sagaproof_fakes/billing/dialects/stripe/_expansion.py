@@ -1,7 +1,5 @@
 """The parameter `expand`, which every route of Stripe takes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 

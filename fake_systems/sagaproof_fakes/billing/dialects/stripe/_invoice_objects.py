@@ -5,8 +5,6 @@ once it has a payment. The `total` of a row is what the customer has to pay: the
 `discount`, plus what was moved to it `from_balance`.
 """
 
-from __future__ import annotations
-
 from sagaproof_fakes._records import Row
 from sagaproof_fakes.billing.dialects.stripe._objects import (
     DAY_S,

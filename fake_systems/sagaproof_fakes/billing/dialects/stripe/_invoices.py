@@ -1,7 +1,5 @@
 """Stripe's invoices and invoice items."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from sagaproof import Refusal

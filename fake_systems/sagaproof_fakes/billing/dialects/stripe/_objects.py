@@ -4,17 +4,15 @@ A payment is a payment intent with one charge: `pi_7` has `ch_7`. One whose id s
 without an intent.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from functools import lru_cache
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from sagaproof_fakes._records import Row
 from sagaproof_fakes.billing import Billing
 from sagaproof_fakes.billing.dialects.stripe._versions import BASIL, NO_CHARGES, default_version
 
-Object: TypeAlias = dict[str, Any]
+type Object = dict[str, Any]
 
 DAY_S: Final = 86_400
 

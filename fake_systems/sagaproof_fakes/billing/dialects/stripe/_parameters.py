@@ -3,8 +3,6 @@
 Whatever is in neither place is a usage error, at any depth. `_schema.py` explains the notation.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from sagaproof_fakes.billing.dialects.stripe._schema import (

@@ -1,7 +1,5 @@
 """Stripe's payment intents, charges and refunds."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 

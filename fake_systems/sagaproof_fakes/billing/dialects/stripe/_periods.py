@@ -1,7 +1,5 @@
 """The calendar of billing periods."""
 
-from __future__ import annotations
-
 import calendar
 from datetime import UTC, datetime
 

@@ -6,8 +6,6 @@ amounts, so that the customer may pay for the time between an upgrade and its co
 lines offset each other, and so no longer count either.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Final

@@ -3,21 +3,17 @@
 A `Resource` describes one, and `serves` adds its routes to a class.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterator, Mapping, Reversible
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Any, TypeVar
+from typing import Any
 
 from sagaproof import Refusal, Table
 from sagaproof.dialects import variant
 from sagaproof_fakes._records import Row
 from sagaproof_fakes.billing.dialects.stripe._api import PAGING, StripeApi, endpoint, missing
 from sagaproof_fakes.billing.dialects.stripe._objects import Object, seconds
-
-Kind = TypeVar("Kind", bound=type)
 
 
 @dataclass(frozen=True)
@@ -196,7 +192,7 @@ def _matches(row: Row, name: str, wanted: Any) -> bool:
     return bool(row.get(name) == wanted)
 
 
-def serves(*resources: Resource) -> Callable[[Kind], Kind]:
+def serves[Kind: type](*resources: Resource) -> Callable[[Kind], Kind]:
     """Return a class decorator that adds the operations of these resources."""
 
     def add(kind: Kind) -> Kind:

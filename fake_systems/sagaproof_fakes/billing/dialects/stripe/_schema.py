@@ -5,8 +5,6 @@ fields, a list with the schema of its entries and optionally their greatest numb
 below. The field "*" stands for any other. An empty string clears a value, and becomes None.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Stripe's search routes, for queries that compare fields with exact values."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The routes of Stripe's subscriptions and their items."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, Final
 

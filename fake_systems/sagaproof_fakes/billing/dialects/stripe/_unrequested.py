@@ -1,7 +1,5 @@
 """What happens at Stripe without a request: the set-up of a test, and the passing of time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """The versions of Stripe's API that the dialect tells apart. Versions begin with a date, and sort by it."""
 
-from __future__ import annotations
-
 import sys
 from typing import Final
 

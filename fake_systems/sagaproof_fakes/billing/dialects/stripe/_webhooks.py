@@ -1,7 +1,5 @@
 """An event as Stripe posts it to a webhook endpoint."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json

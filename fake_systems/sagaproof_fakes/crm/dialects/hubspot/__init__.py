@@ -1,7 +1,5 @@
 """The CRM as HubSpot's v3 objects API. A deal is an order of the fake."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime
@@ -252,7 +250,7 @@ class _Objects(Dialect[Crm]):
                 value, name, properties = args["object_id"], args.get("id_property"), args["properties"]
             requested = properties[STAGE]
             is_same_contact = self._find("contacts", value, name)["id"] == earlier.key
-        except (Refusal, UsageError, LookupError, TypeError):
+        except Refusal, UsageError, LookupError, TypeError:
             return False  # it sets no stage, or the call itself is going to fail
         return is_same_contact and (not requested or requested == old)
 
@@ -316,7 +314,7 @@ class _Objects(Dialect[Crm]):
         try:
             number, name = int(given["types"][0]["associationTypeId"]), str(given["to"]["id"])
             category = given["types"][0]["associationCategory"]
-        except (LookupError, TypeError, ValueError, OverflowError):
+        except LookupError, TypeError, ValueError, OverflowError:
             raise Refusal(400, "invalid", f"The association {given} needs to.id and a type.") from None
         if category != "HUBSPOT_DEFINED" or len(given["types"]) > 1:
             raise self.not_modelled("association labels")
@@ -358,7 +356,7 @@ def _upserted(inputs: list[Any]) -> tuple[str, str, dict[str, Any]]:
     """Return the value and the name of the unique property of an upsert, and the properties to write."""
     try:
         return str(inputs[0]["id"]), str(inputs[0]["idProperty"]), {**inputs[0]["properties"]}
-    except (LookupError, TypeError):
+    except LookupError, TypeError:
         raise Refusal(400, "invalid", "An input needs id, idProperty and properties.") from None
 
 

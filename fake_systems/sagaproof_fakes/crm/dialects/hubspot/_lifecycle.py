@@ -1,7 +1,5 @@
 """The lifecycle stage of a contact, which moves only forward unless it is cleared first."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from sagaproof_fakes._records import Row

@@ -5,17 +5,15 @@ a field of the row under its own name, and so is a value that the fake's field c
 custom stage. Writing the previous properties back therefore gives the previous row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from decimal import Decimal, InvalidOperation
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from sagaproof import Refusal
 from sagaproof_fakes._money import exponent, is_currency, major
 from sagaproof_fakes._records import STAMPS, Row
 
-Properties: TypeAlias = Mapping[str, str | None]
+type Properties = Mapping[str, str | None]
 
 _STAGES: Final = {
     "pending": "appointmentscheduled",

@@ -1,7 +1,5 @@
 """The filters and the order of HubSpot's search."""
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Callable, Mapping
 from datetime import datetime

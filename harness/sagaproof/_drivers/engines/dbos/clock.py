@@ -5,8 +5,6 @@ itself are real, because it polls a real database and compares with that databas
 unpredictable number of times, so they must not draw from the run's random numbers.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

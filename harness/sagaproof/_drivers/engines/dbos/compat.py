@@ -1,7 +1,5 @@
 """All uses of DBOS' private API. A name that a verdict depends on raises `InternalError` if it has moved."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from importlib import import_module
@@ -124,6 +122,6 @@ def create_engine(url: str, schema: str | None, **options: Any) -> sa.Engine | N
             serializer=DefaultSerializer(),
             executor_id=None,
         ).engine
-    except (ImportError, AttributeError, TypeError):
+    except ImportError, AttributeError, TypeError:
         return None
     return engine

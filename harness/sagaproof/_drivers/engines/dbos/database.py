@@ -1,7 +1,5 @@
 """The system database of DBOS, which starts empty in each run."""
 
-from __future__ import annotations
-
 import sqlite3
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Launch DBOS for one process of a run, wait for its workflows, and destroy it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """`sagaproof.engines.Dbos`: run an unmodified DBOS workflow as the saga under test."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from importlib.util import find_spec

@@ -1,7 +1,5 @@
 """Turn the writes of DBOS to its system database into points for crashes and storage faults."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from functools import partial

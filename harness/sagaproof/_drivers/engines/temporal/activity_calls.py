@@ -1,8 +1,6 @@
 """Attribute calls to the attempt that makes them, and turn each declared activity into a call of its own."""
 
 # ruff: noqa: A002  # the SDK names the parameters of its interceptors
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import inspect

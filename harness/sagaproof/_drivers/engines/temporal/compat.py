@@ -1,7 +1,5 @@
 """Connect the SDK to the stand-in. All patches of the SDK's private names are here."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import inspect
@@ -9,7 +7,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from types import SimpleNamespace
-from typing import Any, NoReturn, TypeAlias
+from typing import Any, NoReturn
 
 from temporalio import activity, service, workflow
 from temporalio.api.failure.v1 import Failure
@@ -30,10 +28,10 @@ from sagaproof._sandbox.asyncio_compat import set_running_loop
 from sagaproof._sandbox.patching import Patches, require
 from sagaproof.errors import UsageError
 
-Respond: TypeAlias = Callable[[str, Any, Any], Awaitable[None]]
+type Respond = Callable[[str, Any, Any], Awaitable[None]]
 """Takes the name of an RPC, its request, and the response to fill in."""
 
-Configure: TypeAlias = Callable[[Client, dict[str, Any]], None]
+type Configure = Callable[[Client, dict[str, Any]], None]
 """Takes the client and the keyword arguments of a new worker, and may change the latter."""
 
 

@@ -5,8 +5,6 @@ it may send signals and updates. It is held back only when it would learn that t
 would stop a worker that the workflow still needs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from collections.abc import Awaitable, Callable
@@ -220,7 +218,7 @@ class HostedWorkflow(HostedSaga):
             test.messages.append(_Message(rpc, request, type(response)))
         try:
             await test.service.call(rpc, request, response)
-        except (RPCError, UsageError):
+        except RPCError, UsageError:
             if not rpc.endswith("time_skipping"):  # the SDK would log that with a traceback
                 await self._hold_back()
                 raise

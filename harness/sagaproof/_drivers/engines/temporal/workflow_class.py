@@ -1,7 +1,5 @@
 """Recognize a Temporal workflow in `saga=`, without importing the SDK."""
 
-from __future__ import annotations
-
 import inspect
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Follow the explored workflow to its end, through cancellations and crashes of its workers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final

@@ -27,7 +27,7 @@ async def _put(http: httpx.AsyncClient, url: str, body: dict) -> bool:
         async with asyncio.timeout(30):
             answer = await http.put(url, json=body)
         said = answer.json()
-    except (httpx.HTTPError, TimeoutError, ValueError):
+    except httpx.HTTPError, TimeoutError, ValueError:
         return False
     if answer.status_code in {400, 401, 403, 404, 405, 422}:
         answer.raise_for_status()

@@ -51,7 +51,7 @@ def _ask(http, url, body=None, *, key=None, tries=1) -> bool:
             if answer.status_code in {400, 401, 403, 404, 405, 422}:
                 return False
             wait = int(answer.headers.get("Retry-After", wait))
-        except (httpx.HTTPError, ValueError):
+        except httpx.HTTPError, ValueError:
             pass
         if attempt + 1 < tries:
             time.sleep(wait)

@@ -1,7 +1,5 @@
 """One scheduled activity: its attempts, timeouts, heartbeats and cancellation."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Temporal's rules for retrying an activity or a workflow, and the failures that the server creates."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

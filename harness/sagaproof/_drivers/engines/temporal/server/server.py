@@ -1,7 +1,5 @@
 """The state of the stand-in during one test: its workflows, workers and queues."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections import defaultdict

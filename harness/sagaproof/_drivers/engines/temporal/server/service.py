@@ -1,7 +1,5 @@
 """The requests of clients. Each method with the prefix `_on_` is the RPC of that name."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any, Final

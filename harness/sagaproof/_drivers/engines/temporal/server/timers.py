@@ -1,7 +1,5 @@
 """The clock and the timers of the stand-in."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

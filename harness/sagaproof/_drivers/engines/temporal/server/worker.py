@@ -1,9 +1,7 @@
 """The part of a worker that the SDK implements in Rust: polling, completions, heartbeats and shutdown."""
 
-from __future__ import annotations
-
 import math
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from temporalio.bridge import proto
 from temporalio.bridge import worker as bridge
@@ -14,8 +12,6 @@ from temporalio.bridge.proto.workflow_completion import WorkflowActivationComple
 from sagaproof._drivers.engines.temporal.server.activity import Activity, Attempt
 from sagaproof._drivers.engines.temporal.server.server import Server
 from sagaproof._sandbox.patching import require
-
-T = TypeVar("T")
 
 _GRPC_MESSAGE_MAX: Final = 4 * 2**20
 """All commands of a workflow task travel in one message. The real server carries out none of a larger one."""
@@ -117,7 +113,7 @@ class Worker:
         """Wait for the shutdown, since no Nexus operation is ever scheduled."""
         await self._poll([])
 
-    async def _poll(self, queue: list[T]) -> T:
+    async def _poll[T](self, queue: list[T]) -> T:
         await self._server.until(lambda: bool(queue) or self._has_stopped())
         if not queue:
             raise require(bridge, "PollShutdownError")

@@ -1,7 +1,5 @@
 """One run of a workflow: its commands, the messages that it gets, its children, and how it closes."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from copy import deepcopy

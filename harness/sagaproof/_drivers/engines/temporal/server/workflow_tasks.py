@@ -1,7 +1,5 @@
 """The activations of one workflow run: deliver them one at a time, record them, and replay them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from copy import deepcopy
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
