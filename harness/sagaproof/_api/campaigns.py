@@ -1,6 +1,5 @@
 """Run a campaign or replay a plan, for the plugin and the command line or directly from Python."""
 
-import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -45,6 +44,7 @@ from sagaproof._search.first_problem import EarlyReport
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
+from sagaproof._signatures import signature_of
 from sagaproof._world.system import System
 from sagaproof.errors import NotInjected, SagaproofError, UsageError, suggest
 
@@ -161,7 +161,7 @@ def campaign_of_call(
     exploration: Exploration, args: tuple[Any, ...], kwargs: dict[str, Any], plan: str | None = None
 ) -> Campaign:
     """Explore a test, or replay one plan of it, with arguments that all runs share."""
-    signature = inspect.signature(exploration.body)
+    signature = signature_of(exploration.body)
     arguments = dict(signature.bind_partial(*args, **kwargs).arguments)
     world = arguments.pop("world", None)
     options = ProjectOptions()
@@ -191,7 +191,7 @@ def _direct_call(
         raise UsageError(
             "compare_runs= needs pytest", where=exploration.name, advice="Run the test with pytest."
         )
-    takes_world = "world" in inspect.signature(exploration.body).parameters
+    takes_world = "world" in signature_of(exploration.body).parameters
     return DirectCall({**arguments, "world": world} if takes_world else arguments)
 
 

@@ -14,6 +14,7 @@ from sagaproof._api.explored_test import ARGUMENTS, Exploration, exploration_of_
 from sagaproof._api.options import validate
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.script import Script
+from sagaproof._signatures import signature_of
 from sagaproof.errors import SagaproofError, UsageError
 
 _BUDGET: Final = "Set TestCase.settings = hypothesis.settings(max_examples=..., stateful_step_count=...)."
@@ -36,7 +37,7 @@ _NOT_APPLIED: Final = {
 """The arguments and options of `@explore` that a machine does not apply, and what to do instead."""
 
 _OPTIONS: Final = frozenset({"promote", *(option.name for option in CAMPAIGN_OPTIONS)})
-_HYPOTHESIS: Final = frozenset({"settings", *inspect.signature(settings).parameters} - {"parent"})
+_HYPOTHESIS: Final = frozenset({"settings", *signature_of(settings).parameters} - {"parent"})
 _OWN_ATTRIBUTES: Final = (
     "tools",
     "irreversible",

@@ -34,6 +34,7 @@ from sagaproof._run.named_arguments import Fixtures, fixtures_in, no_fixtures
 from sagaproof._search.no_leftovers import NoLeftovers
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.subject import Subject
+from sagaproof._signatures import signature_of
 from sagaproof._sometimes import catalogue as states
 from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._versions import require_version
@@ -192,7 +193,7 @@ def _check_hosts(exploration: Exploration, known: Mapping[str, System]) -> None:
 
 
 def _body(body: Callable[..., Any], arguments: Mapping[str, Any]) -> Callable[[WorldHandle], Any]:
-    takes_world = "world" in inspect.signature(body).parameters
+    takes_world = "world" in signature_of(body).parameters
 
     @functools.wraps(body)
     def run(world: WorldHandle) -> Any:
@@ -219,7 +220,7 @@ def _driver(exploration: Exploration, body: Callable[[WorldHandle], Any]) -> Dri
 
     if isinstance(agent, Factory):
         return _framework_driver(agent, _recovery(exploration), None if body is no_set_up else set_up)
-    takes_world = bool(inspect.signature(agent).parameters)
+    takes_world = bool(signature_of(agent).parameters)
     if takes_world and body is no_set_up:
         return FedDriver(agent, _recovery(exploration))
 
@@ -242,7 +243,7 @@ def _redelivery(exploration: Exploration) -> Callable[[WorldHandle], Any] | None
 
 
 def _taking_world(function: Callable[..., Any] | None) -> Callable[[WorldHandle], Any] | None:
-    if function is None or inspect.signature(function).parameters:
+    if function is None or signature_of(function).parameters:
         return function
     return lambda _: function()
 

@@ -30,6 +30,7 @@ from sagaproof._model.operation import (
 )
 from sagaproof._model.point import Phase
 from sagaproof._search.scenario import Scenario
+from sagaproof._signatures import signature_of
 from sagaproof._sometimes import catalogue as states
 from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._world.operation import Declared
@@ -138,7 +139,7 @@ def _set_up_methods(system: System) -> Iterator[dict[str, str]]:
         is_other = name in operations or hasattr(System, name) or _is_invariant(method)
         if name.startswith("_") or is_other:
             continue
-        parameters = inspect.signature(getattr(system, name)).parameters.values()
+        parameters = signature_of(getattr(system, name)).parameters.values()
         signature = inspect.Signature([one.replace(annotation=one.empty) for one in parameters])
         yield {"method": name, "parameters": str(signature), "says": _summary(method)}
 

@@ -25,6 +25,7 @@ from sagaproof._drivers.saga_call import EntryPoint
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
 from sagaproof._sandbox.patching import Patches, require
+from sagaproof._signatures import signature_of
 from sagaproof.errors import UsageError
 
 _HOSTNAME: Final = "celery@sagaproof"
@@ -367,7 +368,7 @@ class _Worker:
 
 def _by_name(method: Callable[..., Any], args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> dict[str, Any]:
     """Return the arguments of a call by their names."""
-    return {**dict(zip(inspect.signature(method).parameters, args, strict=False)), **kwargs}
+    return {**dict(zip(signature_of(method).parameters, args, strict=False)), **kwargs}
 
 
 def _pop_body(options: dict[str, Any]) -> Any:

@@ -23,6 +23,7 @@ from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
 from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._sandbox.greenlet_bridge import bridged
+from sagaproof._signatures import signature_of
 from sagaproof._wire.declarations import Route
 from sagaproof._wire.url_credentials import redact_urls
 from sagaproof.errors import SagaproofError, UsageError
@@ -407,7 +408,7 @@ def _raiser(error: BaseException) -> Callable[[], Any]:
 
 def keyword_only_parameters(claim: Callable[..., object] | None) -> list[str]:
     """Return the names of the saga's arguments that a claim takes in place of its result."""
-    parameters = inspect.signature(claim).parameters.values() if inspect.isfunction(claim) else ()
+    parameters = signature_of(claim).parameters.values() if inspect.isfunction(claim) else ()
     names = [parameter.name for parameter in parameters if parameter.kind is parameter.KEYWORD_ONLY]
     return names if len(names) == len(parameters) else []
 

@@ -17,6 +17,7 @@ from sagaproof._drivers.with_block import WithBlock, method_of
 from sagaproof._sandbox.call_sites import frames_of, is_foreign
 from sagaproof._sandbox.interrupts import SagaStopped
 from sagaproof._sandbox.patching import Patches, hooked, require
+from sagaproof._signatures import signature_of
 from sagaproof._wire.declarations import Route
 from sagaproof.errors import UsageError
 
@@ -178,7 +179,7 @@ class EntryPoint:
             elif not is_recursive(original) and next(numbers) == self.number:
                 call = partial(original, *args, **kwargs)
                 with suppress(TypeError, ValueError):  # the call itself reports wrong arguments
-                    bound = inspect.signature(original).bind(*args, **kwargs)
+                    bound = signature_of(original).bind(*args, **kwargs)
                     bound.apply_defaults()
                     self.arguments = bound.arguments
                 if self.is_block:

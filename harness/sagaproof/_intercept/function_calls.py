@@ -23,6 +23,7 @@ from sagaproof._intercept.mocks.effects import is_stub
 from sagaproof._intercept.mocks.http import HttpCall
 from sagaproof._intercept.mocks.origins import Origin, ancestry, is_installed, unwrapped
 from sagaproof._sandbox.greenlet_bridge import wait
+from sagaproof._signatures import signature_of
 from sagaproof._wire.messages import Failure, Outcome, Request, Response, Returned, Target
 from sagaproof._wire.normalize import is_mock
 
@@ -95,7 +96,7 @@ class FunctionCall(NamedTuple):
         if not callable(function) or is_mock(function):
             return {"args": self.args, **self.kwargs}
         try:
-            signature = inspect.signature(function)
+            signature = signature_of(function)
         except TypeError, ValueError:
             return {"args": self.args, **self.kwargs}
         # A mock of a method gets the instance only if it was made with `autospec`.

@@ -16,6 +16,7 @@ from sagaproof._model.fault import CALLABLE, NEVER_FAILS, RAISES, Application, O
 from sagaproof._model.operation import EffectClass, Operation
 from sagaproof._model.stable_values import Shown, steady
 from sagaproof._model.tool_calls import has_key
+from sagaproof._signatures import signature_of
 from sagaproof._world.delivery import Delivery
 from sagaproof._world.operation import Declared
 from sagaproof._world.references import reference_of
@@ -86,7 +87,7 @@ class Tools(System):
             escalates=spec.escalates,
             keyed=False,
             traits=frozenset(traits),
-            params=tuple(inspect.signature(fn).parameters),
+            params=tuple(signature_of(fn).parameters),
         )
         if spec.key and spec.idempotent is False:
             raise UsageError(
@@ -102,11 +103,11 @@ class Tools(System):
         self._wrapped_in[spec.name] = process
         self._declare(described, fn)
         self._link_undoes()
-        wrapper = _Wrapper(self, spec, inspect.signature(fn), gate)
+        wrapper = _Wrapper(self, spec, signature_of(fn), gate)
         return functools.wraps(fn)(wrapper.around_async(fn) if immediate else wrapper.around_sync())
 
     def _declare(self, described: Operation, fn: Callable[..., Any]) -> None:
-        run = functools.partial(_run_tool, described, fn, inspect.signature(fn))
+        run = functools.partial(_run_tool, described, fn, signature_of(fn))
         self._functions[described.name] = fn
         self._declared[described.name] = Declared(
             described, run, "", 200, {}, frozenset(), takes_if_match=False

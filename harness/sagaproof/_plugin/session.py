@@ -64,6 +64,7 @@ from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof._search.expected_findings import Outcome
 from sagaproof._search.settings import Settings
+from sagaproof._signatures import signature_of
 from sagaproof._wire.vendor import NotModelled
 from sagaproof._world.system import System
 from sagaproof.errors import SagaproofError, UsageError
@@ -239,7 +240,7 @@ class PytestSession:
         """Return whether a test without `saga=` must be set up again for each run."""
         if self._options is not None and self._options.settings_for(exploration).executor:
             # Other machines cannot run pytest's fixtures, so autouse fixtures are shared.
-            return not fixtures.isdisjoint(inspect.signature(exploration.body).parameters)
+            return not fixtures.isdisjoint(signature_of(exploration.body).parameters)
         if getattr(item.obj, "__wrapped__", exploration.body) is not exploration.body:
             return True  # a decorator above `@explore`, such as `freeze_time`, applies to each run
         return bool(fixtures) or (item.cls is not None and exploration.allow_fixtures is not True)
@@ -277,7 +278,7 @@ class PytestSession:
                     where=item.nodeid,
                     advice="Use workers= instead; without saga=, allow_fixtures= can share them.",
                 )
-            names = inspect.signature(exploration.body).parameters.keys() - {"world"}
+            names = signature_of(exploration.body).parameters.keys() - {"world"}
             arguments = {name: value for name, value in item.funcargs.items() if name in names}
             world = item.funcargs.get("world")
             if not isinstance(world, WorldHandle):

@@ -1,6 +1,5 @@
 """Tell the author of a passing test that nothing has verified its compensations."""
 
-import inspect
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 
@@ -8,6 +7,7 @@ import pytest
 
 from sagaproof._api.explored_test import Exploration
 from sagaproof._search.campaign import Campaign
+from sagaproof._signatures import signature_of
 from sagaproof._wire.observed import ObservedSystem
 from sagaproof._world.system import System
 
@@ -45,7 +45,7 @@ def _fixture_of(
         if isinstance(system, ObservedSystem) and system.spec.fixture is not None:
             return system.spec.fixture.partition(".")[0]
     cases = getattr(getattr(item, "callspec", None), "params", {})
-    parameters = inspect.signature(exploration.body).parameters
+    parameters = signature_of(exploration.body).parameters
     own = [name for name in parameters if name in item.fixturenames and name not in {*_WITHOUT_STATE, *cases}]
     alike = [name for name in own if any(service.lower() in name for service in services)]
     candidates = alike[:1] or own

@@ -1,6 +1,5 @@
 """Evaluate the invariants of systems and of the user, and log those that are violated."""
 
-import inspect
 from collections.abc import Callable, Iterable
 
 from sagaproof._intercept.forwarding import unintercepted
@@ -9,6 +8,7 @@ from sagaproof._model.event import Called, Ended, InvariantFailed, Wrote
 from sagaproof._model.plan import Plan
 from sagaproof._run.named_arguments import Fixtures, named_arguments, required_names
 from sagaproof._sandbox.interrupts import SagaStopped
+from sagaproof._signatures import signature_of
 from sagaproof.errors import SagaproofError, UsageError
 
 Invariant = Callable[..., object]
@@ -36,7 +36,7 @@ def by_name(invariant: Invariant, fixtures: Fixtures) -> Invariant:
 
 def _takes_one_argument(invariant: Invariant) -> bool:
     try:
-        signature = inspect.signature(invariant, follow_wrapped=False)
+        signature = signature_of(invariant, follow_wrapped=False)
     except TypeError, ValueError:
         return True
     try:

@@ -4,6 +4,7 @@ import inspect
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
+from sagaproof._signatures import signature_of
 from sagaproof.errors import UsageError
 
 Fixtures = Callable[[str], Any]
@@ -29,7 +30,7 @@ def fixtures_in(arguments: Mapping[str, Any]) -> Fixtures:
 def required_names(function: Callable[..., Any]) -> tuple[str, ...]:
     """Return the parameters that have no default."""
     try:
-        parameters = inspect.signature(function).parameters.values()
+        parameters = signature_of(function).parameters.values()
     except TypeError, ValueError:
         return ()
     return tuple(

@@ -5,6 +5,7 @@ import gc
 import inspect
 import operator
 import sys
+from annotationlib import Format, get_annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cache, wraps
@@ -14,6 +15,7 @@ from importlib.util import find_spec
 from types import CodeType, FunctionType, ModuleType
 from typing import Any, Final
 
+from sagaproof._signatures import signature_of
 from sagaproof.errors import InternalError
 
 type Around = Callable[..., Any]
@@ -26,9 +28,7 @@ _PLACEHOLDER: Final = "the hook"
 def require(owner: object, name: str, *parameters: str) -> Any:
     """Return a private attribute of a library. Raises `InternalError` if it or a parameter has moved."""
     found = getattr(owner, name, None)
-    missing = found is None or (
-        parameters and not inspect.signature(found).parameters.keys() >= {*parameters}
-    )
+    missing = found is None or (parameters and not signature_of(found).parameters.keys() >= {*parameters})
     if missing:
         module = owner.__name__ if isinstance(owner, ModuleType) else owner.__module__
         library = module.partition(".")[0].lstrip("_")
@@ -199,7 +199,7 @@ def hooked(function: FunctionType, around: Around) -> Iterator[None]:
     code = function.__code__
     original = FunctionType(code, function.__globals__, None, function.__defaults__, function.__closure__)
     original.__kwdefaults__ = function.__kwdefaults__
-    original.__annotations__ = function.__annotations__
+    original.__annotations__ = get_annotations(function, format=Format.FORWARDREF)
     vars(original).update(vars(function))
 
     def hook(*args: Any, **kwargs: Any) -> Any:

@@ -1,7 +1,6 @@
 """Compile the declarations of a vendor's dialect into operations and routes."""
 
 import functools
-import inspect
 import keyword
 import re
 from collections.abc import Callable, Mapping
@@ -10,6 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.operation import Vendor
+from sagaproof._signatures import signature_of
 from sagaproof._wire.declarations import Route
 from sagaproof._world.operation import Declared, declared, operation, route_of
 from sagaproof._world.system import System, dialect_of
@@ -38,7 +38,7 @@ def variant(
     def call(self: Any, **args: Any) -> Any:
         return getattr(self, method.__name__)(**args, **(fixed or {}))
 
-    signature = inspect.signature(method)
+    signature = signature_of(method)
     kept = [one for one in signature.parameters.values() if one.name not in (fixed or {})]
     call.__signature__ = signature.replace(parameters=kept)  # type: ignore[attr-defined]
     return operation(**options)(call)

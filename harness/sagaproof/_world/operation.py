@@ -9,6 +9,7 @@ from types import UnionType
 from typing import Any, Union, get_args, get_origin, get_type_hints
 
 from sagaproof._model.operation import EffectClass, EffectName, Operation, effect_class
+from sagaproof._signatures import signature_of
 from sagaproof._world.validation import Types, check_sound
 from sagaproof.errors import UsageError, suggest
 
@@ -234,7 +235,7 @@ def _declare(owner: type, system: str, name: str, fn: Callable[..., Any], mark: 
 @lru_cache(maxsize=256)
 def _signature(fn: Callable[..., Any]) -> tuple[Mapping[str, inspect.Parameter], Mapping[str, Any]]:
     """Return the parameters and type hints. Each subclass declares the operations that it inherits again."""
-    return inspect.signature(fn).parameters, get_type_hints(fn)
+    return signature_of(fn).parameters, get_type_hints(fn)
 
 
 def _traits(mark: _Mark) -> frozenset[str]:

@@ -4,6 +4,7 @@ import inspect
 from collections.abc import Collection, Mapping
 
 from sagaproof._model.operation import MEANWHILE, Operation
+from sagaproof._signatures import signature_of
 from sagaproof.errors import UsageError, suggest
 
 Types = Mapping[str, tuple[type, ...]]
@@ -94,7 +95,7 @@ def _takes_one(fn: object) -> bool:
     """Return whether a method accepts one argument besides `self`."""
     assert callable(fn)
     try:
-        inspect.signature(fn).bind(None, None)
+        signature_of(fn).bind(None, None)
     except TypeError:
         return False
     return True

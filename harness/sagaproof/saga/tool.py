@@ -1,6 +1,7 @@
 """Declare tools: their effect class, retry policy, undo and other hooks."""
 
 import inspect
+from annotationlib import Format
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum, IntEnum
@@ -329,7 +330,7 @@ def _honours_key(name: str, *, key: object, keyed: bool | None, default: bool) -
 def _accepts_one_argument(hook: Callable[..., Any]) -> bool:
     """Return whether a hook accepts one positional argument, plus `key` if it declares one."""
     try:
-        signature = inspect.signature(hook)
+        signature = inspect.signature(hook, annotation_format=Format.FORWARDREF)
     except TypeError, ValueError:
         return True  # no signature is available
     try:

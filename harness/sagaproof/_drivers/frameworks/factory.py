@@ -1,6 +1,5 @@
 """The user's factory for an agent, and the loading of the framework that it needs."""
 
-import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cache
@@ -8,6 +7,7 @@ from importlib import import_module
 from typing import Any
 
 from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._signatures import signature_of
 from sagaproof.errors import UsageError
 
 type Output = Callable[[bool], str | Mapping[str, Any]]
@@ -37,7 +37,7 @@ class Factory:
 
     def build(self, world: WorldHandle, *model: object) -> Any:
         """Call the function for one process, with the world if it takes one."""
-        names = list(inspect.signature(self.function).parameters)
+        names = list(signature_of(self.function).parameters)
         takes_world = not self._accepts(self._arity) or names[self._arity : self._arity + 1] == ["world"]
         return self.function(*model, world) if takes_world else self.function(*model)
 
@@ -47,7 +47,7 @@ class Factory:
 
     def _accepts(self, count: int) -> bool:
         try:
-            inspect.signature(self.function).bind(*[None] * count)
+            signature_of(self.function).bind(*[None] * count)
         except TypeError:
             return False
         return True

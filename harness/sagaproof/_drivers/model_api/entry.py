@@ -1,12 +1,12 @@
 """The user's function that runs an agent."""
 
-import inspect
 from dataclasses import dataclass
 from typing import Any
 
 from sagaproof._drivers.frameworks.factory import Factory
 from sagaproof._drivers.frameworks.messages import PROMPT
 from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._signatures import signature_of
 from sagaproof.errors import UsageError
 
 
@@ -18,7 +18,7 @@ class Entry(Factory):
         given: object = self.function
         try:
             arguments = self._arguments(None)
-            inspect.signature(self.function).bind(*arguments[0], **arguments[1])
+            signature_of(self.function).bind(*arguments[0], **arguments[1])
         except TypeError, ValueError:
             raise UsageError(
                 f"agents.model_api() was given {given!r}, which cannot be called with only a prompt",
@@ -32,5 +32,5 @@ class Entry(Factory):
         return self.function(*args, **kwargs)
 
     def _arguments(self, world: WorldHandle | None) -> tuple[list[str], dict[str, Any]]:
-        names = inspect.signature(self.function).parameters.keys()
+        names = signature_of(self.function).parameters.keys()
         return [PROMPT] if names - {"world"} else [], {"world": world} if "world" in names else {}

@@ -1,6 +1,5 @@
 """Build an instance of an exception class that sagaproof has never seen."""
 
-import inspect
 from collections.abc import Callable
 from contextlib import suppress
 from types import SimpleNamespace
@@ -8,6 +7,7 @@ from typing import Any
 
 from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._intercept.failures.libraries import Library
+from sagaproof._signatures import signature_of
 from sagaproof._words import part_of_error
 
 
@@ -30,7 +30,7 @@ def _by_signature(kind: type[Exception], failed: FailedCall, transport: Library 
     """Pass a fitting value for each required parameter, and for the optional ones that handlers read."""
     args: list[Any] = []
     kwargs: dict[str, Any] = {}
-    for name, parameter in inspect.signature(kind).parameters.items():
+    for name, parameter in signature_of(kind).parameters.items():
         if parameter.kind is parameter.VAR_KEYWORD:
             continue
         if parameter.kind is parameter.VAR_POSITIONAL:

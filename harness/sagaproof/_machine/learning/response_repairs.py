@@ -4,7 +4,6 @@ A repair follows from an exception, which names a field or a type. A guess has l
 only looked at a response, and then given up.
 """
 
-import inspect
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from http import HTTPStatus
@@ -19,6 +18,7 @@ from sagaproof._machine.learning.tracing import Raised
 from sagaproof._machine.learning.watched_json import Place, Read, places_in, root_of
 from sagaproof._rest.lessons import EACH, MISSING
 from sagaproof._rest.objects import CREATED_AT
+from sagaproof._signatures import signature_of
 from sagaproof._wire.normalize import leaves
 from sagaproof._words import singular, words_of
 from sagaproof.saga.redaction import is_secret
@@ -182,7 +182,7 @@ def _for_constructor(
 
 def _parameters_of(function: Any) -> list[str]:
     try:
-        return list(inspect.signature(function).parameters)
+        return list(signature_of(function).parameters)
     except TypeError, ValueError:
         return []
 

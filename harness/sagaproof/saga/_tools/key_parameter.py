@@ -1,6 +1,7 @@
 """The parameter through which a tool or a hook receives its idempotency key."""
 
 import inspect
+from annotationlib import Format
 from collections.abc import Callable
 from typing import Any, Final
 
@@ -11,7 +12,7 @@ KEY: Final = "key"
 def takes_key(function: Callable[..., Any]) -> bool:
     """Return whether a function has a keyword-only parameter `key`."""
     try:
-        found = inspect.signature(function).parameters.get(KEY)
+        found = inspect.signature(function, annotation_format=Format.FORWARDREF).parameters.get(KEY)
     except TypeError, ValueError:
         return False
     return found is not None and found.kind is found.KEYWORD_ONLY

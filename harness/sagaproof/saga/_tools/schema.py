@@ -1,6 +1,7 @@
 """Validate a tool's arguments with a pydantic model, by default derived from its signature."""
 
 import inspect
+from annotationlib import Format
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import cached_property
@@ -162,7 +163,7 @@ class Schema:
 
 def _parameters(function: Callable[..., Any], name: str) -> list[inspect.Parameter]:
     try:
-        signature = inspect.signature(function)
+        signature = inspect.signature(function, annotation_format=Format.FORWARDREF)
     except (TypeError, ValueError) as error:
         raise ToolMistake(f"tool {name!r}: its signature cannot be read. Pass schema=Model") from error
     found = [p for p in signature.parameters.values() if p.name != KEY or p.kind is not p.KEYWORD_ONLY]

@@ -2,7 +2,6 @@
 
 import asyncio
 import gc
-import inspect
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
@@ -26,6 +25,7 @@ from sagaproof._intercept.tagging import tagged
 from sagaproof._model.claim import CallTag
 from sagaproof._sandbox.asyncio_compat import set_running_loop
 from sagaproof._sandbox.patching import Patches, require
+from sagaproof._signatures import signature_of
 from sagaproof.errors import UsageError
 
 type Respond = Callable[[str, Any, Any], Awaitable[None]]
@@ -48,7 +48,7 @@ def activity_name(function: Callable[..., Any]) -> str | None:
 
 def dynamic_activity(function: Callable[..., Any]) -> Callable[..., Any]:
     """Define a dynamic activity. Each version of the SDK accepts only its own `Sequence` as the type."""
-    [parameter] = inspect.signature(function).parameters
+    [parameter] = signature_of(function).parameters
     function.__annotations__[parameter] = require(activity, "Sequence")[RawValue]
     return activity.defn(dynamic=True)(function)
 
