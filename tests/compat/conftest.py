@@ -1,3 +1,3 @@
 """The stored files of a release include test modules, which are data here."""
 
-collect_ignore = ["released"]
+collect_ignore = ["data"]

@@ -16,7 +16,7 @@ from sagaproof._report.schema import CheckPart, GatePart, Report, ScenarioPart, 
 from sagaproof._report.text.checked import report_line
 
 ORDER, PIVOT, SILENT = SLUGS = ("reverse-order", "no-unwind-past-pivot", "no-silent-undo-failure")
-RELEASED: Final = sorted((Path(__file__).parents[2] / "compat/released/data").glob("*/saved/report.json"))
+RELEASED: Final = sorted((Path(__file__).parents[2] / "compat/data").glob("*/saved/report.json"))
 FAILING: Final = made(scenarios=1).scenarios[0].model_copy(update={"incomplete": (), "checks": ()})
 
 

@@ -11,7 +11,7 @@ from sagaproof._report.json_file import as_json, from_json
 from sagaproof._report.schema import Report
 from sagaproof.errors import UsageError
 
-RELEASED = Path(__file__).parents[2] / "compat" / "released" / "data"
+RELEASED = Path(__file__).parents[2] / "compat" / "data"
 
 
 def test_a_report_comes_back_as_it_was(report: Report) -> None:

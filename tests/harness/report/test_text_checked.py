@@ -27,7 +27,7 @@ from sagaproof._report.text.messages import effect_warnings
 
 Make = Callable[..., ScenarioPart]
 SLUGS = ("reverse-order", "no-unwind-past-pivot", "no-silent-undo-failure")
-RELEASED = Path(__file__).parents[2] / "compat" / "released" / "data"
+RELEASED = Path(__file__).parents[2] / "compat" / "data"
 LINE = "checked 9 of 9 cells; reverse order in 41 runs, the pivot in 30, failed compensations in 88"
 
 

@@ -15,7 +15,7 @@ from sagaproof._cli import journals
 from sagaproof.saga import AsyncRuntime, Decision, Runtime, SqliteJournal, spent_keys_of
 from sagaproof.saga.tool import DAY_S
 
-RELEASED = Path(__file__).parents[2] / "compat/released/data/journal"
+RELEASED = Path(__file__).parents[2] / "compat/data/journal"
 
 
 @pytest.fixture(params=[":memory:", "sagas.db"])

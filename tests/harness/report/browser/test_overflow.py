@@ -23,7 +23,7 @@ from sagaproof._report.schema import (
 
 pytestmark = pytest.mark.integration
 
-RELEASED: Final = Path(__file__).parents[3] / "compat/released/data"
+RELEASED: Final = Path(__file__).parents[3] / "compat/data"
 LONG: Final = "_AVeryLongNameWithoutAnyPlaceToBreakIt" * 4
 OVERFLOWING: Final = """(gridMayScroll) => [...document.querySelectorAll("html, body, header *, main *")]
     .filter((box) => box.checkVisibility() && !(gridMayScroll && box.closest(".scroll:has(> .grid)")))
