@@ -29,24 +29,24 @@ class Shop(System):
     parcels = Table()
     cases = Table()
 
-    @operation(cls=1)
+    @operation(effect="read")
     def get_order(self, *, order: str) -> Row:
         """Read."""
         return self.found(order)
 
-    @operation(cls=2, ref="order")
+    @operation(effect="convergent", ref="order")
     def set_note(self, *, order: str, note: str) -> Row:
         """Write what nobody takes back."""
         self.found(order)
         return self.orders.patch(order, note=note)
 
-    @operation(cls=3, ref="order", restores=("orders", "place"))
+    @operation(effect="reversible", ref="order", restores=("orders", "place"))
     def set_place(self, *, order: str, place: str) -> Row:
         """Write what can be put back."""
         row = self.found(order)
         return self.orders.patch(order, place=place, version=self.next_version(row))
 
-    @operation(cls=4, ref="id", amount="amount", status=201)
+    @operation(effect="compensable", ref="id", amount="amount", status=201, undo="cancel")
     def buy(self, *, item: str, amount: int = 100) -> Row:
         """Make an order."""
         if item == "sold out":
@@ -58,32 +58,32 @@ class Shop(System):
         row = {"id": key, "item": item, "amount": amount, "place": "here", "status": "open", "version": 1}
         return self.orders.put(key, row)
 
-    @operation(cls=4, undoes="buy", ref="order")
+    @operation(effect="compensable", ref="order")
     def cancel(self, *, order: str) -> Row:
         """Take an order back."""
         if self.found(order)["status"] == "cancelled":
             raise Refusal(409, "cancelled", f"{order} is cancelled already")
         return self.orders.patch(order, status="cancelled")
 
-    @operation(cls=3, ref="id")
+    @operation(effect="reversible", ref="id")
     def draft(self, *, text: str) -> Row:
         """Make an order that only a call by key takes back."""
         key = self.ids.next("o")
         return self.orders.put(key, {"id": key, "text": text, "status": "draft"})
 
-    @operation(cls=3, ref="order")
+    @operation(effect="reversible", ref="order")
     def archive(self, *, order: str) -> None:
         """Drop an order, which only a call by key takes back."""
         self.found(order)
         self.orders.drop(order)
 
-    @operation(cls=5, ref="id", keyed=False, traits=("mail",))
+    @operation(effect="irreversible", ref="id", key=False, traits=("mail",))
     def send(self, *, order: str) -> Row:
         """Send a parcel; there are no keys, and no way back."""
         key = self.ids.next("p")
         return self.parcels.put(key, {"id": key, "order": order})
 
-    @operation(cls=2, ref="id", escalates=True)
+    @operation(effect="convergent", ref="id", alert=True)
     def tell(self, *, text: str) -> Row:
         """Tell a person."""
         key = self.ids.next("case")
@@ -112,13 +112,13 @@ class Bank(System):
 
     holds = Table()
 
-    @operation(cls=3, ref="id")
+    @operation(effect="reversible", ref="id", undo="release")
     def hold(self, *, amount: int) -> Row:
         """Hold money."""
         key = self.ids.next("h")
         return self.holds.put(key, {"id": key, "amount": amount})
 
-    @operation(cls=3, undoes="hold", ref="hold")
+    @operation(effect="reversible", ref="hold")
     def release(self, *, hold: str) -> None:
         """Let it go."""
         if self.holds.get(hold) is None:

@@ -295,7 +295,7 @@ def test_a_subclass_keeps_its_own_subscriptions():
         subscriptions = Table(gone={"status": ("canceled",)})
 
     class MyStripe(Stripe):
-        @operation(effect="reversible", route="POST /v1/subscriptions", ref="id")
+        @operation(effect="reversible", route="POST /v1/subscriptions", ref="id", undo="unsubscribe")
         def subscribe(self, *, customer: str, items: list):
             row = {"id": "mine", "customer": customer, "count": len(items), "status": "active"}
             return self.fake.subscriptions.put("mine", row)
@@ -304,8 +304,7 @@ def test_a_subclass_keeps_its_own_subscriptions():
             effect="reversible",
             route="DELETE /v1/subscriptions/{name}",
             ref="name",
-            undoes="subscribe",
-            keyed=False,
+            key=False,
         )
         def unsubscribe(self, *, name: str):
             return self.fake.subscriptions.patch(name, status="canceled")

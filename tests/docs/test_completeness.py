@@ -79,9 +79,7 @@ def test_options_of_explore_and_their_defaults(page, generate):
 
 def test_options_of_write(page):
     _, *options = inspect.signature(write).parameters
-    assert set(options) - {"irreversible", "upsert"} <= set(
-        first_column(page("docs/guides/services.md").text)
-    )
+    assert set(options) <= set(first_column(page("docs/guides/services.md").text))
 
 
 def test_the_api_describes_the_options_of_observed():

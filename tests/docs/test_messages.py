@@ -25,7 +25,7 @@ class Shop(System):
     hosts = ("shop.test",)
     orders = Table()
 
-    @operation(cls=3, route="POST /orders", ref="id")
+    @operation(effect="reversible", route="POST /orders", ref="id")
     def place(self) -> dict:
         key = self.ids.next("or")
         return self.orders.put(key, {"id": key})
@@ -56,7 +56,7 @@ class Mute(System):
 
     name = "mute"
 
-    @operation(cls=1)
+    @operation(effect="read")
     def look(self) -> None:
         pass
 

@@ -31,19 +31,24 @@ class Shelf(System):
     log = Table()
 
     @operation(
-        cls=3, route="POST /items", status=201, ref="id", meanwhile={"consumed": "sold_by_a_colleague"}
+        effect="reversible",
+        route="POST /items",
+        status=201,
+        ref="id",
+        meanwhile={"consumed": "sold_by_a_colleague"},
+        undo="delete_item",
     )
     def add_item(self, title: str) -> Row:
         """Put an item on the shelf."""
         key = self.ids.next("item")
         return self.items.put(key, new_item(key, title))
 
-    @operation(cls=3, route="POST /batches", ref="batch", bulk="titles")
+    @operation(effect="reversible", route="POST /batches", ref="batch", bulk="titles")
     def add_items(self, titles: list[Any]) -> Row:
         """Put many items on the shelf."""
         return {"batch": self.ids.next("batch"), "items": [Shelf.add_item(self, t)["id"] for t in titles]}
 
-    @operation(cls=3, route="DELETE /items/{item_id}", ref="item_id", undoes="add_item")
+    @operation(effect="reversible", route="DELETE /items/{item_id}", ref="item_id")
     def delete_item(self, item_id: str) -> Row:
         """Take an item off the shelf, unless it is sold."""
         row = self.found(item_id)
@@ -52,25 +57,27 @@ class Shelf(System):
         self.items.drop(item_id)
         return row
 
-    @operation(cls=3, route="PUT /items/{item_id}/title", ref="item_id", restores=("items", "title"))
+    @operation(
+        effect="reversible", route="PUT /items/{item_id}/title", ref="item_id", restores=("items", "title")
+    )
     def rename_item(self, item_id: str, title: str) -> Row:
         """Give an item another title."""
         return self.items.patch(item_id, title=title, version=self.next_version(self.found(item_id)))
 
-    @operation(cls=2, route="PUT /items/{item_id}/place", ref="item_id")
+    @operation(effect="convergent", route="PUT /items/{item_id}/place", ref="item_id")
     def set_place(self, item_id: str, place: str) -> Row:
         """Say where an item stands."""
         self.found(item_id)
         return self.items.patch(item_id, place=place)
 
-    @operation(cls=5, route="POST /items/{item_id}/sale", ref="item_id", amount="price")
+    @operation(effect="irreversible", route="POST /items/{item_id}/sale", ref="item_id", amount="price")
     def sell_item(self, item_id: str, price: int) -> Row:
         """Sell an item for good."""
         if self.found(item_id)["price"] is not None:
             raise Refusal(409, "sold", f"{item_id} is sold already")
         return self.items.patch(item_id, price=price)
 
-    @operation(cls=1, route="GET /items/{item_id}")
+    @operation(effect="read", route="GET /items/{item_id}")
     def get_item(self, item_id: str) -> Row:
         """Read an item."""
         return self.found(item_id)
@@ -131,34 +138,34 @@ class HostWithScheme(Shelf):
 
 
 class NoDocstring(Shelf):
-    @operation(cls=1, route="GET /items/{item_id}")
+    @operation(effect="read", route="GET /items/{item_id}")
     def get_item(self, item_id: str) -> Row:
         return self.found(item_id)
 
 
 class UnreadableRoute(Shelf):
-    @operation(cls=1, route="/items/{item_id}")
+    @operation(effect="read", route="/items/{item_id}")
     def get_item(self, item_id: str) -> Row:
         """Read an item."""
         return self.found(item_id)
 
 
 class RouteOfAnother(Shelf):
-    @operation(cls=1, route="POST /items")
+    @operation(effect="read", route="POST /items")
     def get_item(self, item_id: str) -> Row:
         """Read an item."""
         return self.found(item_id)
 
 
 class RouteWithUnknownParameter(Shelf):
-    @operation(cls=1, route="GET /items/{number}")
+    @operation(effect="read", route="GET /items/{number}")
     def get_item(self, item_id: str) -> Row:
         """Read an item."""
         return self.found(item_id)
 
 
 class WriteByGet(Shelf):
-    @operation(cls=2, route="GET /items/{item_id}/place/{place}", ref="item_id")
+    @operation(effect="convergent", route="GET /items/{item_id}/place/{place}", ref="item_id")
     def set_place(self, item_id: str, place: str) -> Row:
         """Say where an item stands."""
         self.found(item_id)
@@ -166,35 +173,43 @@ class WriteByGet(Shelf):
 
 
 class UndoWithAnotherReference(Shelf):
-    @operation(cls=3, route="DELETE /items/{item_id}", ref="id", undoes="add_item")
+    @operation(effect="reversible", route="DELETE /items/{item_id}", ref="id")
     def delete_item(self, item_id: str = "") -> Row:
         """Take an item off the shelf."""
         return super().delete_item(item_id)
 
 
 class UndoOfTheIrreversible(Shelf):
-    @operation(cls=4, route="POST /items/{item_id}/return", ref="item_id", undoes="sell_item")
+    extra_undos: ClassVar = {"sell_item": "take_back"}
+
+    @operation(effect="compensable", route="POST /items/{item_id}/return", ref="item_id")
     def take_back(self, item_id: str) -> Row:
         """Take a sold item back."""
         return self.items.patch(self.found(item_id)["id"], price=None)
 
 
 class NothingTakesItBack(Shelf):
-    @operation(cls=4, route="POST /items/{item_id}/sale", ref="item_id", amount="price", keyed=False)
+    @operation(
+        effect="compensable", route="POST /items/{item_id}/sale", ref="item_id", amount="price", key=False
+    )
     def sell_item(self, item_id: str, price: int) -> Row:
         """Sell an item."""
         return super().sell_item(item_id, price)
 
 
 class RestoresNoTable(Shelf):
-    @operation(cls=3, route="PUT /items/{item_id}/title", ref="item_id", restores=("item", "title"))
+    @operation(
+        effect="reversible", route="PUT /items/{item_id}/title", ref="item_id", restores=("item", "title")
+    )
     def rename_item(self, item_id: str, title: str) -> Row:
         """Give an item another title."""
         return super().rename_item(item_id, title)
 
 
 class RestoresNoParameter(Shelf):
-    @operation(cls=3, route="PUT /items/{item_id}/title", ref="item_id", restores=("items", "title"))
+    @operation(
+        effect="reversible", route="PUT /items/{item_id}/title", ref="item_id", restores=("items", "title")
+    )
     def rename_item(self, item_id: str, new_title: str) -> Row:
         """Give an item another title."""
         return super().rename_item(item_id, new_title)
@@ -225,7 +240,7 @@ class CountsRefusals(Shelf):
 
 
 class LogsReads(Shelf):
-    @operation(cls=1, route="GET /items/{item_id}")
+    @operation(effect="read", route="GET /items/{item_id}")
     def get_item(self, item_id: str) -> Row:
         """Read an item, and write that down."""
         row = self.found(item_id)
@@ -234,7 +249,7 @@ class LogsReads(Shelf):
 
 
 class ChangesRowsInPlace(Shelf):
-    @operation(cls=2, route="PUT /items/{item_id}/place", ref="item_id")
+    @operation(effect="convergent", route="PUT /items/{item_id}/place", ref="item_id")
     def set_place(self, item_id: str, place: str) -> Row:
         """Say where an item stands."""
         row = self.found(item_id)
@@ -244,7 +259,7 @@ class ChangesRowsInPlace(Shelf):
 
 
 class WritesPastTheTable(Shelf):
-    @operation(cls=2, route="PUT /items/{item_id}/place", ref="item_id")
+    @operation(effect="convergent", route="PUT /items/{item_id}/place", ref="item_id")
     def set_place(self, item_id: str, place: str) -> Row:
         """Say where an item stands."""
         self.items.rows[item_id] = {**self.found(item_id), "place": place}
@@ -252,35 +267,35 @@ class WritesPastTheTable(Shelf):
 
 
 class AnswersWithTuple(Shelf):
-    @operation(cls=1, route="GET /items/{item_id}")
+    @operation(effect="read", route="GET /items/{item_id}")
     def get_item(self, item_id: str) -> Row:
         """Read an item."""
         return {"fields": tuple(self.found(item_id))}
 
 
 class KeepsBytes(Shelf):
-    @operation(cls=2, route="PUT /items/{item_id}/place", ref="item_id")
+    @operation(effect="convergent", route="PUT /items/{item_id}/place", ref="item_id")
     def set_place(self, item_id: str, place: str) -> Row:
         """Say where an item stands."""
         return {"item": self.items.patch(self.found(item_id)["id"], place=place.encode())["id"]}
 
 
 class MoneyInFloats(Shelf):
-    @operation(cls=5, route="POST /items/{item_id}/sale", ref="item_id", amount="price")
+    @operation(effect="irreversible", route="POST /items/{item_id}/sale", ref="item_id", amount="price")
     def sell_item(self, item_id: str, price: int) -> Row:
         """Sell an item for good."""
         return self.items.patch(self.found(item_id)["id"], price=price / 100)
 
 
 class BreaksItsInvariant(Shelf):
-    @operation(cls=3, route="POST /items", status=201, ref="id")
+    @operation(effect="reversible", route="POST /items", status=201, ref="id")
     def add_item(self, title: str) -> Row:
         """Put an item on the shelf."""
         return super().add_item(title.replace("Emma", ""))
 
 
 class AnswersWithoutReference(Shelf):
-    @operation(cls=3, route="POST /items", status=201, ref="id")
+    @operation(effect="reversible", route="POST /items", status=201, ref="id")
     def add_item(self, title: str) -> Row:
         """Put an item on the shelf."""
         return {"title": super().add_item(title)["title"]}
@@ -289,7 +304,7 @@ class AnswersWithoutReference(Shelf):
 class CountsOverAllInstances(Shelf):
     numbers = itertools.count()
 
-    @operation(cls=3, route="POST /items", status=201, ref="id")
+    @operation(effect="reversible", route="POST /items", status=201, ref="id")
     def add_item(self, title: str) -> Row:
         """Put an item on the shelf."""
         key = f"item_{next(self.numbers)}"
@@ -301,7 +316,7 @@ class KeepsStateBesideTables(Shelf):
         super().__init__()
         self.titles: list[str] = []
 
-    @operation(cls=3, route="POST /items", status=201, ref="id")
+    @operation(effect="reversible", route="POST /items", status=201, ref="id")
     def add_item(self, title: str) -> Row:
         """Put an item on the shelf."""
         self.titles.append(title)
@@ -329,7 +344,7 @@ class KeepsKeysOnReset(Shelf):
 
 
 class MovesOnEachCall(Shelf):
-    @operation(cls=2, route="PUT /items/{item_id}/place", ref="item_id")
+    @operation(effect="convergent", route="PUT /items/{item_id}/place", ref="item_id")
     def set_place(self, item_id: str, place: str) -> Row:
         """Say where an item stands, relative to where it stood."""
         return self.items.patch(item_id, place=self.found(item_id)["place"] + place)
@@ -389,21 +404,23 @@ class UndoesTheIrreversible(Shelf):
 
 
 class NoReferenceAtAll(Shelf):
-    @operation(cls=3, route="POST /items", status=201)
+    @operation(effect="reversible", route="POST /items", status=201)
     def add_item(self, title: str) -> Row:
         """Put an item on the shelf."""
         return super().add_item(title)
 
 
 class RestoresAnotherRow(Shelf):
-    @operation(cls=3, route="PUT /items/{item_id}/title", ref="item_id", restores=("items", "title"))
+    @operation(
+        effect="reversible", route="PUT /items/{item_id}/title", ref="item_id", restores=("items", "title")
+    )
     def rename_item(self, item_id: str, title: str) -> Row:
         """Give an item another title, by way of a copy."""
         return self.items.put(item_id + "-copy", {**self.found(item_id), "title": title})
 
 
 class UndoLeavesTrace(Shelf):
-    @operation(cls=3, route="DELETE /items/{item_id}", ref="item_id", undoes="add_item")
+    @operation(effect="reversible", route="DELETE /items/{item_id}", ref="item_id")
     def delete_item(self, item_id: str) -> Row:
         """Take an item off the shelf, and write that down."""
         self.log.put(item_id, {"id": item_id})
@@ -411,7 +428,7 @@ class UndoLeavesTrace(Shelf):
 
 
 class UndoRefuses(Shelf):
-    @operation(cls=3, route="DELETE /items/{item_id}", ref="item_id", undoes="add_item")
+    @operation(effect="reversible", route="DELETE /items/{item_id}", ref="item_id")
     def delete_item(self, item_id: str) -> Row:
         """Take an item off the shelf, if it is an old one."""
         if item_id.startswith("item"):
@@ -420,7 +437,7 @@ class UndoRefuses(Shelf):
 
 
 class UndoCounts(Shelf):
-    @operation(cls=3, route="DELETE /items/{item_id}", ref="item_id", undoes="add_item")
+    @operation(effect="reversible", route="DELETE /items/{item_id}", ref="item_id")
     def delete_item(self, item_id: str) -> Row:
         """Mark an item as removed, as often as you like."""
         return self.items.patch(item_id, status="removed", version=self.next_version(self.found(item_id)))
@@ -432,7 +449,7 @@ class NobodySells(Shelf):
 
 
 class DeletesWhatIsSold(Shelf):
-    @operation(cls=3, route="DELETE /items/{item_id}", ref="item_id", undoes="add_item")
+    @operation(effect="reversible", route="DELETE /items/{item_id}", ref="item_id")
     def delete_item(self, item_id: str) -> Row:
         """Take an item off the shelf, whoever has it now."""
         row = self.found(item_id)
@@ -448,7 +465,7 @@ class HasNoPlaceForOthers(Shelf):
 
 
 class AllOrNothing(Shelf):
-    @operation(cls=3, route="POST /batches", ref="batch", bulk="titles")
+    @operation(effect="reversible", route="POST /batches", ref="batch", bulk="titles")
     def add_items(self, titles: list[Any]) -> Row:
         """Put three items on the shelf."""
         if len(titles) != 3:
@@ -524,9 +541,9 @@ def test_an_undo_that_cannot_be_one_is_refused_by_its_class_already(undoes: str,
         """Take an item off the shelf, for a reason."""
         return {**self.found(item_id), "reason": reason}
 
-    declared = operation(cls=3, ref="item_id", undoes=undoes)(take_off)
+    declared = operation(effect="reversible", ref="item_id")(take_off)
     with raises_message(UsageError, named):
-        type("Bad", (Shelf,), {"take_off": declared})
+        type("Bad", (Shelf,), {"take_off": declared, "extra_undos": {undoes: "take_off"}})
 
 
 def test_a_system_that_keeps_the_contract_passes() -> None:

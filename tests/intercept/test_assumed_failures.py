@@ -292,7 +292,7 @@ def order(depot):
 
 
 def explored_order(shop, errors=None, **options):
-    writes = [write("hold", undo="release"), write("ship", irreversible=True)]
+    writes = [write("hold", undo="release"), write("ship", effect="irreversible")]
 
     def test():
         shop.order(mock.Mock(**{"hold.return_value": {"id": "hold_1"}}))

@@ -12,7 +12,7 @@ from sagaproof import observed, write
 from sagaproof._wire.aws import aws_operation
 
 BATCHES = {"families": ["batch"]}
-SEND = observed("aws", writes=[write("sqs.SendMessageBatch", irreversible=True)])
+SEND = observed("aws", writes=[write("sqs.SendMessageBatch", effect="irreversible")])
 REFUSED = "aws.sqs_SendMessageBatch.1=entries-refused"
 
 
@@ -123,7 +123,7 @@ def test_a_compensation_has_to_read_the_errors_of_its_batch(session, fixed):
     def test():
         publish()
 
-    writes = [write("s3.PutObject", undo="s3.DeleteObjects"), write("sqs.SendMessage", irreversible=True)]
+    writes = [write("s3.PutObject", undo="s3.DeleteObjects"), write("sqs.SendMessage", effect="irreversible")]
     plan = "aws.sqs_SendMessage.1=422,aws.s3_DeleteObjects.1=entries-refused"
     campaign = explored(test, plan, saga=publish, systems=[observed("aws", writes=writes)], level="basic")
     assert bool(findings(campaign)) != fixed

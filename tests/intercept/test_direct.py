@@ -89,7 +89,7 @@ def test_the_success_of_a_callable_is_an_effect_with_reference_and_amount(under:
     def pay(order: str, cents: int) -> dict[str, str]:
         return {"payment": f"for {order}", "left": f"{cents - 250}"}
 
-    tap = world.tool(pay, cls=4, ref="payment", amount="cents")
+    tap = world.tool(pay, effect="compensable", ref="payment", amount="cents")
     assert tap("o_1", cents=250) == {"payment": "for o_1", "left": "0"}
     (effect,) = effects(world)
     assert (effect.full, effect.ref, effect.amount, effect.args) == (
@@ -102,7 +102,7 @@ def test_a_wrapped_tool_looks_like_its_function(under: Under) -> None:
     def pay(order: str) -> None:
         """Pay an order."""
 
-    tap = under().tool(pay, cls=4)
+    tap = under().tool(pay, effect="compensable")
     assert (tap.__name__, tap.__doc__, inspect.signature(tap)) == (
         "pay",
         "Pay an order.",
@@ -111,12 +111,12 @@ def test_a_wrapped_tool_looks_like_its_function(under: Under) -> None:
 
     async def fetch() -> None: ...
 
-    assert inspect.iscoroutinefunction(under().tool(fetch, cls=1))
+    assert inspect.iscoroutinefunction(under().tool(fetch, effect="read"))
 
 
 def test_a_reading_callable_leaves_no_effect(under: Under) -> None:
     world = under()
-    assert world.tool(lambda: 42, cls=1, name="look")() == 42
+    assert world.tool(lambda: 42, effect="read", name="look")() == 42
     assert effects(world) == []
     assert calls(world)[0].point.operation == "tools.look"
 
@@ -124,7 +124,7 @@ def test_a_reading_callable_leaves_no_effect(under: Under) -> None:
 def test_a_callable_is_not_run_where_the_fault_says_that_it_is_not(under: Under) -> None:
     world = under("tools.pay.1=503,tools.pay.1:2=lost")
     ran: list[str] = []
-    pay = world.tool(ran.append, cls=4, name="pay")
+    pay = world.tool(ran.append, effect="compensable", name="pay")
     with pytest.raises(ToolError, match="503"):
         pay("o_1")
     assert ran == []
@@ -136,7 +136,7 @@ def test_a_callable_is_not_run_where_the_fault_says_that_it_is_not(under: Under)
 def test_a_late_callable_is_run_later(under: Under) -> None:
     world = under("tools.pay.1=late-end")
     ran: list[str] = []
-    pay = world.tool(ran.append, cls=4, name="pay")
+    pay = world.tool(ran.append, effect="compensable", name="pay")
     with pytest.raises(TimeoutError):
         pay("o_1")
     assert ran == []
@@ -152,7 +152,7 @@ def test_a_callable_delivered_twice_runs_twice_and_returns_once(under: Under) ->
         ran.append(1)
         return len(ran)
 
-    assert world.tool(count, cls=4)() == 1
+    assert world.tool(count, effect="compensable")() == 1
     assert len(ran) == 2
     assert [effect.environment for effect in effects(world)] == [False, True]
 
@@ -163,7 +163,7 @@ def test_any_signature_can_be_called(under: Under) -> None:
     def pay(order: str, /, *cents: int, note: str = "", **more: object) -> tuple[object, ...]:
         return (order, cents, note, more)
 
-    tap = world.tool(pay, cls=4)
+    tap = world.tool(pay, effect="compensable")
     assert tap("o_1", 1, 2, note="n", x=3) == ("o_1", (1, 2), "n", {"x": 3})
     with pytest.raises(TypeError, match="order"):
         tap()
@@ -187,11 +187,11 @@ def test_an_undo_is_linked_in_whatever_order_the_two_are_wrapped(
     world = under()
     undo = "refund" if by_name else refund
     if undo_first:
-        take_back = world.tool(refund, cls=4)
-        do = world.tool(pay, cls=4, undo=undo, ref="payment")
+        take_back = world.tool(refund, effect="compensable")
+        do = world.tool(pay, effect="compensable", undo=undo, ref="payment")
     else:
-        do = world.tool(pay, cls=4, undo=undo, ref="payment")
-        take_back = world.tool(refund, cls=4)
+        do = world.tool(pay, effect="compensable", undo=undo, ref="payment")
+        take_back = world.tool(refund, effect="compensable")
     take_back(do("o_1")["payment"])
     assert [(call.phase, call.undoes) for call in calls(world)] == [
         (Phase.FORWARD, None), (Phase.UNDO, Binding(0, 0)),
@@ -203,18 +203,18 @@ def test_an_undo_is_linked_in_whatever_order_the_two_are_wrapped(
 @pytest.mark.parametrize("how", ["the tap", "the callable", "the name"])
 def test_an_undo_that_has_another_name_as_a_tool_is_found_anyway(under: Under, how: str) -> None:
     world = under()
-    take_back = world.tool(refund, cls=4, name="give_back")
+    take_back = world.tool(refund, effect="compensable", name="give_back")
     undo: Any = {"the tap": take_back, "the callable": refund, "the name": "give_back"}[how]
-    do = world.tool(pay, cls=4, undo=undo, ref="payment")
+    do = world.tool(pay, effect="compensable", undo=undo, ref="payment")
     take_back(do("o_1")["payment"])
     assert calls(world)[1].undoes == Binding(0, 0)
 
 
 def test_one_undo_may_serve_several_tools(under: Under) -> None:
     world = under()
-    rent = world.tool(pay, cls=4, undo="refund", ref="payment", name="rent")
-    do = world.tool(pay, cls=4, undo="refund", ref="payment")
-    take_back = world.tool(refund, cls=4)
+    rent = world.tool(pay, effect="compensable", undo="refund", ref="payment", name="rent")
+    do = world.tool(pay, effect="compensable", undo="refund", ref="payment")
+    take_back = world.tool(refund, effect="compensable")
     rent("a")
     do("b")
     take_back("p_a")
@@ -224,14 +224,14 @@ def test_one_undo_may_serve_several_tools(under: Under) -> None:
 
 def test_an_undo_of_what_was_never_done_is_an_effect_of_its_own(under: Under) -> None:
     world = under()
-    world.tool(pay, cls=4, undo="refund", ref="payment")
-    world.tool(refund, cls=4)("p_x")
+    world.tool(pay, effect="compensable", undo="refund", ref="payment")
+    world.tool(refund, effect="compensable")("p_x")
     assert calls(world)[0].undoes is None
 
 
 def test_a_tool_that_alerts_escalates(under: Under) -> None:
     world = under()
-    world.tool(str.upper, cls=2, escalates=True, name="page")("help")
+    world.tool(str.upper, effect="convergent", alert=True, name="page")("help")
     assert calls(world)[0].phase is Phase.ESCALATE
 
 
@@ -240,31 +240,31 @@ def test_a_tool_that_alerts_escalates(under: Under) -> None:
 
 def test_two_tools_cannot_have_one_name(under: Under) -> None:
     world = under()
-    world.tool(pay, cls=4)
+    world.tool(pay, effect="compensable")
     with raises_message(UsageError, "'pay'", "name="):
-        world.tool(pay, cls=4)
+        world.tool(pay, effect="compensable")
 
 
 @pytest.mark.parametrize("fn", [lambda: None, functools.partial(pay, "o_1")])
 def test_a_callable_without_a_usable_name_needs_one(under: Under, fn: Any) -> None:
     with raises_message(UsageError, "name="):
-        under().tool(fn, cls=4)
-    assert callable(under().tool(fn, cls=4, name="fine"))
+        under().tool(fn, effect="compensable")
+    assert callable(under().tool(fn, effect="compensable", name="fine"))
 
 
 def test_an_undo_without_a_name_is_found_by_what_it_is(under: Under) -> None:
     world = under()
     undo = functools.partial(refund, payment="p_o_1")
-    do = world.tool(pay, cls=4, undo=undo, ref="payment")
-    take_back = world.tool(undo, cls=4, name="give_back")
+    do = world.tool(pay, effect="compensable", undo=undo, ref="payment")
+    take_back = world.tool(undo, effect="compensable", name="give_back")
     do("o_1")
     take_back(payment="p_o_1")
     assert calls(world)[1].undoes == Binding(0, 0)
 
 
 def test_each_run_wraps_its_own_tools(under: Under) -> None:
-    under().tool(pay, cls=4)
-    under().tool(pay, cls=4)
+    under().tool(pay, effect="compensable")
+    under().tool(pay, effect="compensable")
 
 
 # Async ------------------------------------------------------------------------------------------------------
@@ -277,14 +277,14 @@ async def pay_soon(order: str) -> dict[str, str]:
 
 def test_an_async_callable_is_awaited_and_then_applied(under: Under) -> None:
     world = under()
-    tap = world.tool(pay_soon, cls=4, ref="payment")
+    tap = world.tool(pay_soon, effect="compensable", ref="payment")
     assert asyncio.run(tap("o_1")) == {"payment": "p_o_1"}
     assert [effect.ref for effect in effects(world)] == ["p_o_1"]
 
 
 def test_async_calls_that_overlap_keep_their_own_responses(under: Under) -> None:
     world = under()
-    tap = world.tool(pay_soon, cls=4, ref="payment")
+    tap = world.tool(pay_soon, effect="compensable", ref="payment")
 
     async def both() -> list[dict[str, str]]:
         return list(await asyncio.gather(tap("a"), tap("b")))
@@ -302,7 +302,7 @@ def test_an_async_callable_is_run_as_often_as_the_fault_says(under: Under, fault
         ran.append(1)
         return len(ran)
 
-    tap = world.tool(count, cls=4)
+    tap = world.tool(count, effect="compensable")
     try:
         assert asyncio.run(tap()) == 1
     except ToolError, OSError:
@@ -317,7 +317,7 @@ def test_an_async_callable_that_raises_is_reported_as_raised_and_leaves_nothing(
         raise ZeroDivisionError
 
     with pytest.raises(ZeroDivisionError):
-        asyncio.run(world.tool(broken, cls=4)())
+        asyncio.run(world.tool(broken, effect="compensable")())
     assert [event.learnt for event in world.state.log if isinstance(event, Responded)] == ["raised"]
     assert effects(world) == []
 
@@ -330,7 +330,7 @@ def test_an_async_callable_that_breaks_only_the_second_time_has_returned(under: 
         ran.append(1)
         return 1 // (2 - len(ran))
 
-    assert asyncio.run(world.tool(count, cls=4)()) == 1
+    assert asyncio.run(world.tool(count, effect="compensable")()) == 1
     assert (len(ran), len(effects(world)), len(world.tools.outcomes)) == (2, 1, 0)
 
 

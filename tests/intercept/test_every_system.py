@@ -354,7 +354,7 @@ ROWS = {
     "AWS": Row(
         (botocore.exceptions.BotoCoreError, botocore.exceptions.ClientError),
         [send_batch],
-        declaring(observed("aws", writes=[write("sqs.SendMessageBatch", irreversible=True)])),
+        declaring(observed("aws", writes=[write("sqs.SendMessageBatch", effect="irreversible")])),
         mocked_aws,
     ),
     "SQLite": Row((sqlite3.Error,), [commit], with_database),

@@ -160,13 +160,13 @@ class Billing(System):
     hosts = ("billing.test",)
     charges = Table()
 
-    @operation(cls=4, route="POST /charges", status=201, ref="id")
+    @operation(effect="compensable", route="POST /charges", status=201, ref="id")
     def charge(self, *, amount: int):
         charge = self.ids.next("ch")
         self.set_header("Location", f"/charges/{charge}")
         return self.charges.put(charge, {"id": charge, "amount": amount})
 
-    @operation(cls=1, route="GET /limit")
+    @operation(effect="read", route="GET /limit")
     def limit(self, *, reason: str):
         self.set_header("X-Reason", reason)
         raise Refusal(429, "slow_down", "try later")

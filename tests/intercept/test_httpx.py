@@ -40,20 +40,27 @@ class Billing(System):
 
     credits = Table()
 
-    @operation(cls=4, route="POST /credits", status=201, ref="credit_id", amount="amount", traits=("mail",))
+    @operation(
+        effect="compensable",
+        route="POST /credits",
+        status=201,
+        ref="credit_id",
+        amount="amount",
+        traits=("mail",),
+    )
     def issue_credit(self, *, order: str, amount: int) -> dict[str, Any]:
         credit = self.ids.next("cr")
         return dict(self.credits.put(credit, {"credit_id": credit, "order": order, "amount": amount}))
 
-    @operation(cls=1, route="GET /credits/{credit_id}")
+    @operation(effect="read", route="GET /credits/{credit_id}")
     def get_credit(self, *, credit_id: str) -> dict[str, Any]:
         return {"credit": MappingProxyType(dict(self.credits.get(credit_id) or {}))}
 
-    @operation(cls=3, route="PUT /notes/{note_id}", status=204, ref="note_id")
+    @operation(effect="reversible", route="PUT /notes/{note_id}", status=204, ref="note_id")
     def set_note(self, *, note_id: str) -> None:
         self.credits.put(note_id, {"note": True})
 
-    @operation(cls=1, route="GET /raw")
+    @operation(effect="read", route="GET /raw")
     def raw(self) -> dict[str, Any]:
         return {"value": object()}
 

@@ -20,7 +20,7 @@ from tests.messages import assert_message
 from sagaproof import observed, write
 
 THIS = sys.modules[__name__]
-WRITES = [write("hold", undo="release"), write("ship", irreversible=True)]
+WRITES = [write("hold", undo="release"), write("ship", effect="irreversible")]
 DEPOT = observed("mock:depot", writes=WRITES)
 HOLD = {"id": "hold_1"}
 REJECTIONS = {"families": ["rejection"]}

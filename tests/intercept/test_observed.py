@@ -38,7 +38,7 @@ from sagaproof.errors import UsageError
 URL = "https://shop.test"
 WRITES = [
     write("POST /holds", ref="data.id", undo="DELETE /holds/{id}"),
-    write("POST /parcels", irreversible=True),
+    write("POST /parcels", effect="irreversible"),
 ]
 HOLD = {"data": {"id": "hold_1"}}
 REJECTIONS = {"families": ["rejection"]}
@@ -519,7 +519,7 @@ def test_boto3_on_moto(aws, plan, fixed, checks, messages, raised):
 
     writes = [
         write("s3.PutObject", undo="s3.DeleteObject"),
-        write("sqs.SendMessage", irreversible=True),
+        write("sqs.SendMessage", effect="irreversible"),
     ]
     campaign = explored(test, plan, saga=publish, systems=[observed("aws", writes=writes)])
     assert findings(campaign) == {f"{check} {plan}" for check in checks}
@@ -557,7 +557,7 @@ class Stock:
         self.notes.append(f"shipped {hold_id}")
 
 
-STOCK_WRITES = [write("hold", ref="hold_id", undo="release"), write("ship", irreversible=True)]
+STOCK_WRITES = [write("hold", ref="hold_id", undo="release"), write("ship", effect="irreversible")]
 
 
 async def reserve(first, second, *, fixed):
@@ -734,7 +734,7 @@ def test_an_observed_call_is_never_forwarded_to_a_real_host(monkeypatch, client)
         (lambda: write("post /holds"), "'post /holds'"),
         (lambda: write("POST https://shop.test/holds"), "shop.test/holds"),
         (lambda: write("POST /holds/{id}/{id}"), "'POST /holds/{id}/{id}'"),
-        (lambda: write("POST /a", undo="POST /b", irreversible=True), "irreversible"),
+        (lambda: write("POST /a", undo="POST /b", effect="irreversible"), "irreversible"),
         (lambda: write("POST /a", by="id"), "by="),
         (lambda: write("POST /a", ref=3), "ref=3"),
         (observed, "fixture="),

@@ -19,7 +19,7 @@ from tests.messages import raises_message
 from sagaproof import observed, write
 from sagaproof.errors import UsageError
 
-MAIL = observed("smtp", writes=[write("send", irreversible=True)])
+MAIL = observed("smtp", writes=[write("send", effect="irreversible")])
 SHOP = observed("https://shop.test", writes=[write("POST /holds", undo="DELETE /holds/{id}")])
 TEXT = "Subject: Receipt\r\n\r\nThank you"
 LOCMEM = "django.core.mail.backends.locmem.EmailBackend"

@@ -25,7 +25,7 @@ from sagaproof import observed, write
 
 QUEUE_WRITES = [
     write("sqs.CreateQueue", undo="sqs.DeleteQueue", ref="QueueUrl", by="QueueUrl"),
-    write("sqs.SendMessage", irreversible=True),
+    write("sqs.SendMessage", effect="irreversible"),
 ]
 AWS = observed("aws", canned=True, writes=QUEUE_WRITES)
 NO_RETRIES = botocore.config.Config(retries={"total_max_attempts": 1})
@@ -143,7 +143,7 @@ def test_a_retry_gets_the_response_that_was_meant_for_it(mode, fault):
 # Cassettes
 
 URL = "https://shop.test"
-SHOP_WRITES = [write("POST /holds", undo="DELETE /holds/{id}"), write("POST /parcels", irreversible=True)]
+SHOP_WRITES = [write("POST /holds", undo="DELETE /holds/{id}"), write("POST /parcels", effect="irreversible")]
 
 
 def by_requests(method, path):

@@ -66,7 +66,7 @@ def test_direct_calls_and_reads_are_not_redirected():
 
 @pytest.mark.parametrize("fault", ["redirect", "redirect-403"])
 def test_the_result_page_of_an_observed_service_does_not_reach_its_mock(fault):
-    shop = observed("https://shop.test/v1", writes=[write("POST /parcels", irreversible=True)])
+    shop = observed("https://shop.test/v1", writes=[write("POST /parcels", effect="irreversible")])
 
     def ship():
         try:
@@ -98,7 +98,7 @@ def test_a_saga_on_the_runtime_passes(post, keyed):
 
     def test(world):
         desk = CallableDesk(lambda case, key: world.direct.desk.open_case(title=key, package=case.to_json()))
-        mail = Tool(reply if keyed else reply_without_key, name="send", cls=5)
+        mail = Tool(reply if keyed else reply_without_key, name="send", effect="irreversible")
         saga = Runtime([mail], journal=world.journal, desk=desk).start("s")
         return saga.finish() if saga.call("send", {}).ok else saga.give_up()
 

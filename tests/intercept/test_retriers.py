@@ -281,5 +281,5 @@ def test_retry_of_botocore(retries, retrier):
         def test():
             sqs.send_message(QueueUrl=queue, MessageBody="7")
 
-        service = observed("aws", writes=[write("sqs.SendMessage", irreversible=True)])
+        service = observed("aws", writes=[write("sqs.SendMessage", effect="irreversible")])
         assert retriers(test, "aws.sqs_SendMessage.1=lost", service) == ["", retrier]

@@ -29,10 +29,10 @@ def release(reservation: str) -> None:
     assert reservation
 
 
-def undoing_twice(cls: int, *, idempotent: bool | None = None) -> Callable[[WorldHandle], str]:
+def undoing_twice(effect: str, *, idempotent: bool | None = None) -> Callable[[WorldHandle], str]:
     def body(world: WorldHandle) -> str:
-        back = world.tool(release, cls=cls, idempotent=idempotent)
-        take = world.tool(reserve, cls=cls, undo=release, ref="reservation")
+        back = world.tool(release, effect=effect, idempotent=idempotent)
+        take = world.tool(reserve, effect=effect, undo=release, ref="reservation")
         made = take("bolt")
         back(made["reservation"])
         back(made["reservation"])
@@ -42,19 +42,19 @@ def undoing_twice(cls: int, *, idempotent: bool | None = None) -> Callable[[Worl
 
 
 def test_a_second_undo_of_class_three_changes_nothing_unless_declared() -> None:
-    assert len(run(undoing_twice(3)).effects) == 2
-    assert len(run(undoing_twice(3, idempotent=False)).effects) == 3
+    assert len(run(undoing_twice("reversible")).effects) == 2
+    assert len(run(undoing_twice("reversible", idempotent=False)).effects) == 3
 
 
 def test_a_second_undo_of_class_four_is_a_second_effect_unless_it_is_idempotent() -> None:
-    assert len(run(undoing_twice(4)).effects) == 3
-    assert len(run(undoing_twice(4, idempotent=True)).effects) == 2
+    assert len(run(undoing_twice("compensable")).effects) == 3
+    assert len(run(undoing_twice("compensable", idempotent=True)).effects) == 2
 
 
 def test_an_undo_whose_response_was_lost_can_be_tried_again() -> None:
     def body(world: WorldHandle) -> str:
-        back = world.tool(release, cls=3)
-        take = world.tool(reserve, cls=3, undo=release, ref="reservation")
+        back = world.tool(release, effect="reversible")
+        take = world.tool(reserve, effect="reversible", undo=release, ref="reservation")
         made = take("bolt")
         try:
             back(made["reservation"])
@@ -69,8 +69,8 @@ def test_an_undo_whose_response_was_lost_can_be_tried_again() -> None:
 
 def test_a_forward_tool_counts_each_success_unless_it_is_idempotent() -> None:
     def body(world: WorldHandle) -> None:
-        often = world.tool(reserve, cls=3, name="often")
-        once = world.tool(reserve, cls=3, name="once", idempotent=True)
+        often = world.tool(reserve, effect="reversible", name="often")
+        once = world.tool(reserve, effect="reversible", name="once", idempotent=True)
         for _ in range(2):
             often("bolt")
             once("bolt")
@@ -89,8 +89,8 @@ def test_a_status_arrives_as_the_clients_own_error_where_one_is_given() -> None:
             return SdkError(f"status {status}")
 
         for take in (
-            world.tool(reserve, cls=3, name="with_errors", errors=made),
-            world.tool(reserve, cls=3, name="without"),
+            world.tool(reserve, effect="reversible", name="with_errors", errors=made),
+            world.tool(reserve, effect="reversible", name="without"),
         ):
             try:
                 take("bolt")
@@ -110,7 +110,7 @@ def test_a_rate_limit_says_when_to_come_back() -> None:
     seen: list[str | None] = []
 
     def body(world: WorldHandle) -> str:
-        take = world.tool(reserve, cls=3)
+        take = world.tool(reserve, effect="reversible")
         for sku in ("bolt", "nut", "screw", "nail"):
             with pytest.raises(ToolError) as caught:
                 take(sku)
@@ -132,8 +132,8 @@ def test_a_tool_that_returns_its_reference_as_a_text_is_bound_by_it() -> None:
         assert pnr
 
     def body(world: WorldHandle) -> str:
-        back = world.tool(cancel, cls=3)
-        take = world.tool(book, cls=3, undo=cancel, ref="pnr")
+        back = world.tool(cancel, effect="reversible")
+        take = world.tool(book, effect="reversible", undo=cancel, ref="pnr")
         back(take("ann"))
         return "compensated"
 
@@ -143,27 +143,27 @@ def test_a_tool_that_returns_its_reference_as_a_text_is_bound_by_it() -> None:
 
 def test_an_undo_that_is_not_a_tool_is_reported_with_the_nearest_name() -> None:
     def body(world: WorldHandle) -> None:
-        world.tool(release, cls=3)
-        world.tool(reserve, cls=3, undo="relaese", ref="reservation")("bolt")
+        world.tool(release, effect="reversible")
+        world.tool(reserve, effect="reversible", undo="relaese", ref="reservation")("bolt")
 
     with raises_message(UsageError, "undo='relaese'", "'release'"):
         run(body)
 
 
 def test_a_class_that_there_is_not_is_refused() -> None:
-    with pytest.raises(UsageError, match="cls=9"):
-        run(lambda world: world.tool(reserve, cls=9))
+    with pytest.raises(UsageError, match="effect=9"):
+        run(lambda world: world.tool(reserve, effect=9))
 
 
 def test_a_tool_may_call_another_tool() -> None:
     def body(world: WorldHandle) -> str:
-        take = world.tool(reserve, cls=3, ref="reservation")
+        take = world.tool(reserve, effect="reversible", ref="reservation")
 
         def order(sku: str) -> dict[str, str]:
             take(sku)
             return {"order": f"o-{sku}"}
 
-        world.tool(order, cls=4, ref="order")("bolt")
+        world.tool(order, effect="compensable", ref="order")("bolt")
         return "completed"
 
     history = run(body)
@@ -177,7 +177,7 @@ def test_a_tool_may_call_another_tool() -> None:
 
 def test_a_tool_that_fails_leaves_what_another_did_in_it() -> None:
     def body(world: WorldHandle) -> str:
-        take = world.tool(reserve, cls=3, ref="reservation")
+        take = world.tool(reserve, effect="reversible", ref="reservation")
 
         def order(sku: str) -> None:
             take(sku)
@@ -185,7 +185,7 @@ def test_a_tool_that_fails_leaves_what_another_did_in_it() -> None:
             raise ValueError(msg)
 
         with pytest.raises(ValueError, match="out of print"):
-            world.tool(order, cls=4, ref="order")("bolt")
+            world.tool(order, effect="compensable", ref="order")("bolt")
         return "escalated"
 
     assert [effect.full for effect in run(body).residue] == ["tools.reserve"]
@@ -204,7 +204,7 @@ def test_an_async_callable_is_run_as_often_as_its_fault_applies_it(fault: str, t
             return {"id": "p1"}
 
         try:
-            await world.tool(pay, cls=4, ref="id", amount="cents")(500)
+            await world.tool(pay, effect="compensable", ref="id", amount="cents")(500)
         except ToolError, OSError:
             return "refused"
         return "completed"

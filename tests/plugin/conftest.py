@@ -23,18 +23,18 @@ SHOP = '''
         hosts = ("shop.test",)
         orders = Table(gone={"status": ("void",)})
 
-        @operation(cls=4, route="POST /orders", status=201, ref="id", amount="amount")
+        @operation(effect="compensable", route="POST /orders", status=201, ref="id", amount="amount", undo="void")
         def place(self, *, amount: int) -> dict:
             key = self.ids.next("or")
             return self.orders.put(key, {"id": key, "amount": amount, "status": "open"})
 
-        @operation(cls=4, undoes="place", ref="id", route="POST /orders/{id}/void")
+        @operation(effect="compensable", ref="id", route="POST /orders/{id}/void")
         def void(self, *, id: str) -> dict:
             if id not in self.orders:
                 raise Refusal(404, "no_such_order", id)
             return self.orders.patch(id, status="void")
 
-        @operation(cls=1, route="GET /orders")
+        @operation(effect="read", route="GET /orders")
         def list(self) -> dict:
             return {"data": sorted(self.orders.rows)}
 

@@ -48,7 +48,7 @@ HEAD = """
     from app import order, order_async
     from sagaproof import explore, observed, write
 
-    WRITES = [write("POST /holds", undo="DELETE /holds/{id}"), write("POST /parcels", irreversible=True)]
+    WRITES = [write("POST /holds", undo="DELETE /holds/{id}"), write("POST /parcels", effect="irreversible")]
     shop = observed("https://shop.test", canned=True, writes=WRITES)
     REJECTIONS = {"families": ["rejection"]}
     FEW = {"systems": [shop], **REJECTIONS}

@@ -21,7 +21,7 @@ class Users(System):
     name = "users"
     rows = Table()
 
-    @operation(cls=3, ref="id", restores=("rows", "password"))
+    @operation(effect="reversible", ref="id", restores=("rows", "password"))
     def set_password(self, *, id: str, password: str):
         return self.rows.patch(id, password=password)
 
@@ -30,7 +30,7 @@ class Users(System):
 def test_it(world, case):
     world.billing.add_customer("c")
     world.users.rows.put("u", {"id": "u", "password": "made-up-old"})
-    login = world.tool(lambda user, password, more: None, cls=2, name="login")
+    login = world.tool(lambda user, password, more: None, effect="convergent", name="login")
     more = {"hook": f"https://a:made-up-{'long' * 20}@b.test", "headers": [("X-Api-Key", "made-up-header")]}
     login("bob", password="made-up-argument", more={"cardPin": "made-up-pin", **more})
     world.direct.users.set_password(id="u", password="made-up-new")

@@ -12,7 +12,7 @@ TESTS = """
     class Other(System):
         name = "other"
 
-        @operation(cls=1)
+        @operation(effect="read")
         def look(self) -> dict:
             return {}
 
@@ -129,7 +129,7 @@ def test_operations_of_wrapped_tools_can_be_replayed(example: Any) -> None:
 
         @explore(systems=[Shop])
         def test_it(world):
-            pay = world.tool(lambda: {"id": 1}, name="pay", cls=4)
+            pay = world.tool(lambda: {"id": 1}, name="pay", effect="compensable")
             pay()
     """
     ran = example({"test_it": text}).run("--saga-plan=tools.pay.1=lost")

@@ -30,12 +30,12 @@ class Bank(System):
     accounts = Table()
     payments = Table(gone={"status": ("back",)})
 
-    @operation(cls=4, ref="payment", amount="cents")
+    @operation(effect="compensable", ref="payment", amount="cents", undo="take_back")
     def pay_in(self, *, cents: int) -> Row:
         """Pay in."""
         return self._book(cents)
 
-    @operation(cls=4, undoes="pay_in", ref="payment")
+    @operation(effect="compensable", ref="payment")
     def take_back(self, *, payment: str) -> Row:
         """Take a payment back."""
         row = self.payments.get(payment)
@@ -44,7 +44,7 @@ class Bank(System):
         self._add(-row["cents"])
         return self.payments.patch(payment, status="back")
 
-    @operation(cls=5, ref="payment", amount="cents", keyed=False)
+    @operation(effect="irreversible", ref="payment", amount="cents", key=False)
     def pay_out(self, *, cents: int) -> Row:
         """Pay out: half of it is booked before it is seen that there is not enough."""
         self._add(-cents)

@@ -8,7 +8,18 @@ from typing import Any
 import pytest
 from pydantic import BaseModel
 
-from sagaproof.saga import ABSENT, Case, Found, Record, Retry, SqliteJournal, Step, Superseded, Tool
+from sagaproof.saga import (
+    ABSENT,
+    Case,
+    EffectClass,
+    Found,
+    Record,
+    Retry,
+    SqliteJournal,
+    Step,
+    Superseded,
+    Tool,
+)
 
 
 class Crash(BaseException):
@@ -200,7 +211,13 @@ class World:
         def call(what: str, *, key: str) -> Any:
             return self.act(name, key, {"what": what})
 
-        usual = {"cls": cls, "name": name, "schema": What, "ref": "id", "retry": Retry(3, wait_s=0)}
+        usual = {
+            "effect": EffectClass(cls),
+            "name": name,
+            "schema": What,
+            "ref": "id",
+            "retry": Retry(3, wait_s=0),
+        }
         return Tool(call, **{**usual, **options})
 
 

@@ -45,13 +45,13 @@ class Bank:
 
     def start(self, **options: Any) -> AsyncSaga:
         usual: dict[str, Any] = {
-            "cls": 4,
+            "effect": "compensable",
             "undo": self.undo,
             "undo_by_key": True,
             "ref": "id",
             "retry": Retry(2, wait_s=0),
         }
-        tools = [Tool(self.credit, name="credit", **{**usual, **options}), Tool(len_of, cls=1)]
+        tools = [Tool(self.credit, name="credit", **{**usual, **options}), Tool(len_of, effect="read")]
         return AsyncRuntime(tools, journal=SqliteJournal(":memory:")).start("order")
 
 
@@ -188,7 +188,7 @@ async def test_an_async_desk_is_awaited() -> None:
             cases.append(f"{key} {case.saga}")
             return "4711"
 
-    tool = Tool(Bank().credit, cls=5, name="mail", retry=Retry(1))
+    tool = Tool(Bank().credit, effect="irreversible", name="mail", retry=Retry(1))
     saga = AsyncRuntime([tool], journal=SqliteJournal(":memory:"), desk=AsyncDesk()).start("order")
     await saga.call("mail", {"what": "m"})
     assert (await saga.give_up()).case_sent
@@ -198,7 +198,7 @@ async def test_an_async_desk_is_awaited() -> None:
 @pytest.mark.asyncio
 async def test_recovery_goes_on_in_the_same_way() -> None:
     journal, bank = SqliteJournal(":memory:"), Bank()
-    tool = Tool(bank.credit, cls=4, name="credit", undo=bank.undo, undo_by_key=True)
+    tool = Tool(bank.credit, effect="compensable", name="credit", undo=bank.undo, undo_by_key=True)
     first = AsyncRuntime([tool], journal=journal).start("order")
     await first.call("credit", {"what": "a"}, call_id="x")
     del first  # as if the process had ended

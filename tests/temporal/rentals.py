@@ -13,7 +13,7 @@ from temporalio.worker import Worker
 from sagaproof import explore, observed, write
 
 STEPS = [write("reserve", undo="release"), write("charge", undo="refund")]
-ENDS = [write("mail", irreversible=True), write("alert", alert=True)]
+ENDS = [write("mail", effect="irreversible"), write("alert", alert=True)]
 MOCKED = observed("activities", writes=[*STEPS, *ENDS])
 
 

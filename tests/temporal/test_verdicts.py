@@ -120,7 +120,11 @@ class Bank:
 
 
 def bank(**options):
-    return [observed(Bank, writes=[write("pay", irreversible=True, **options), write("note", upsert=True)])]
+    return [
+        observed(
+            Bank, writes=[write("pay", effect="irreversible", **options), write("note", idempotent=True)]
+        )
+    ]
 
 
 def charging(style="async", key=lambda: "r-17"):
@@ -219,16 +223,18 @@ def test_a_rejection_that_is_retried_forever_is_named():
 
 
 def test_a_declared_activity_can_say_that_it_is_not_idempotent():
-    systems = [observed("activities", writes=[write("charge", irreversible=True, key=False)])]
+    systems = [observed("activities", writes=[write("charge", effect="irreversible", key=False)])]
     assert problems(explored(exploring(OneCharge, 2, systems=systems))) == {"duplicate-write"}
     assert not explored(exploring(OneCharge, 1, systems=systems)).findings
 
 
 def test_upserts_may_be_repeated_and_arrive_late():
-    writes = [write("reserve", undo="release", upsert=True, key=False), STEPS[1], *ENDS]
+    writes = [write("reserve", undo="release", idempotent=True, key=False), STEPS[1], *ENDS]
     late_registration = exploring(Rental, "registers late", systems=[observed("activities", writes=writes)])
     assert problems(explored(late_registration, "activities.reserve.1=lost/all")) == {"unknown-outcome"}
-    systems = [observed("activities", writes=[write("charge", irreversible=True, upsert=True, key=False)])]
+    systems = [
+        observed("activities", writes=[write("charge", effect="irreversible", idempotent=True, key=False)])
+    ]
     assert not explored(
         exploring(OneCharge, 2, systems=systems, level="standard"), "activities.charge.1=late-end"
     ).findings

@@ -54,9 +54,9 @@ def test_a_write_to_a_database_is_named_in_the_summary_line(db, statement):
 
 def test_a_machine_names_its_gaps(db):
     def start(world):
-        post = world.tool(lambda: None, name="post", cls=2)
+        post = world.tool(lambda: None, name="post", effect="convergent")
 
-        @tool(cls=2)
+        @tool(effect="convergent")
         def reserve():
             db.execute("update stock set n = n - 1")
             post()
@@ -82,7 +82,9 @@ def test_a_read_or_an_intercepted_write_is_not_a_gap(db, how):
 
     def saga(world):
         world.billing.add_customer("c")
-        {"read": reserve, "tool": world.tool(reserve, cls=2), "store": world.durable(reserve)}[how]()
+        {"read": reserve, "tool": world.tool(reserve, effect="convergent"), "store": world.durable(reserve)}[
+            how
+        ]()
         credit(world)
 
     assert explored(saga, faults=0).unchecked == []

@@ -9,7 +9,7 @@ from tests.intercept.support import explored, findings
 from sagaproof import observed, write
 
 PAY = observed("https://pay.test", writes=[write("POST /payments/{id}/capture")])
-SHOP = observed("https://shop.test", writes=[write("PATCH /orders/{id}", upsert=True)])
+SHOP = observed("https://shop.test", writes=[write("PATCH /orders/{id}", idempotent=True)])
 
 
 def capture():

@@ -33,7 +33,7 @@ class Cloud:
 
 
 CLOUD = observed(
-    Cloud, writes=[write("add_disk", undo=["detach", "destroy"]), write("boot", irreversible=True)]
+    Cloud, writes=[write("add_disk", undo=["detach", "destroy"]), write("boot", effect="irreversible")]
 )
 
 
@@ -147,7 +147,7 @@ def verdicts_with(names, *, takes_back):
     writes = [
         write(create, undo=delete),
         write(add, undo=delete, ref="cart_id"),
-        write(send, irreversible=True),
+        write(send, effect="irreversible"),
     ]
 
     @explore(saga=saga, systems=[observed(service, writes=writes, reads=[read])])

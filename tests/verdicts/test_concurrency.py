@@ -32,7 +32,7 @@ async def through_a_tool(world):
     async def issue_credit():
         pass
 
-    await world.tool(issue_credit, cls=4)()
+    await world.tool(issue_credit, effect="compensable")()
 
 
 @pytest.mark.parametrize("deadline", [1, 100])

@@ -17,11 +17,11 @@ def shop_with(ref, envelope):
         name = "shop"
         credits = Table(gone={"state": ("void",)})
 
-        @operation(cls=4, ref=ref)
+        @operation(effect="compensable", ref=ref, undo="void")
         def credit(self, cents: int):
             return envelope(self.credits.put("cr_1", {"id": "cr_1", "state": "active"}))
 
-        @operation(cls=4, ref="credit_id", undoes="credit")
+        @operation(effect="compensable", ref="credit_id")
         def void(self, credit_id: str):
             return self.credits.patch(credit_id, state="void")
 
@@ -67,8 +67,8 @@ def test_the_no_ref_fault_removes_a_dotted_ref():
 )
 def test_a_tool_is_compensated_by_the_reference_in_any_kind_of_result(result, ref):
     def saga(world):
-        release = world.tool(lambda hold_id: None, name="release", cls=3)
-        world.tool(lambda: result, name="hold", cls=3, ref=ref, undo=release)()
+        release = world.tool(lambda hold_id: None, name="release", effect="reversible")
+        world.tool(lambda: result, name="hold", effect="reversible", ref=ref, undo=release)()
         release(7)
         return "compensated"
 
@@ -80,14 +80,14 @@ def test_a_tool_is_compensated_by_the_reference_in_any_kind_of_result(result, re
 @pytest.mark.parametrize("option", ["ref", "amount"])
 def test_a_tool_option_that_reads_nothing_is_a_usage_error(option):
     def saga(world):
-        world.tool(lambda cents: {"id": "p_1"}, name="charge", cls=4, **{option: "nothing"})(5)
+        world.tool(lambda cents: {"id": "p_1"}, name="charge", effect="compensable", **{option: "nothing"})(5)
 
     (error,) = explored(saga, faults=0).errors
     assert_message(error, f"{option}='nothing'", "tools.charge", "(cents)")
 
 
 class BrokenUndo(shop_with("id", dict)):
-    @operation(cls=4, ref="credit_id", undoes="credit")
+    @operation(effect="compensable", ref="credit_id")
     def void(self, credit_id: str):
         self.credits.no_such_method(credit_id)
 
@@ -121,7 +121,9 @@ def test_a_late_call_that_fails_because_the_body_has_ended_is_a_usage_error():
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("SHOP_ACCOUNT", "shop")
             try:
-                world.tool(lambda: {"id": os.environ["SHOP_ACCOUNT"]}, name="charge", cls=4, ref="id")()
+                world.tool(
+                    lambda: {"id": os.environ["SHOP_ACCOUNT"]}, name="charge", effect="compensable", ref="id"
+                )()
             except TimeoutError:
                 return "compensated"
         return "completed"
@@ -145,9 +147,9 @@ def test_a_late_call_that_is_fenced_is_a_gap_unless_the_exception_is_the_users_o
             if order in cancelled:
                 raise error(order)
 
-        cancel = world.tool(lambda order: cancelled.add(order), name="cancel", cls=3)  # noqa: PLW0108
+        cancel = world.tool(lambda order: cancelled.add(order), name="cancel", effect="reversible")  # noqa: PLW0108
         try:
-            world.tool(reserve, cls=3, ref="order", undo=cancel)("o1")
+            world.tool(reserve, effect="reversible", ref="order", undo=cancel)("o1")
         except TimeoutError:
             cancel("o1")
             return "compensated"
@@ -167,7 +169,7 @@ def test_a_late_call_that_is_fenced_is_a_gap_unless_the_exception_is_the_users_o
 )
 def test_only_a_function_that_returns_responses_gets_an_error_in_the_body(result, errors, is_injected):
     def saga(world):
-        world.tool(lambda: result, name="post", cls=5, errors=errors)()
+        world.tool(lambda: result, name="post", effect="irreversible", errors=errors)()
 
     found = findings(explored(saga, faults=1, families=["soft failure", "asynchronous"]))
     assert any(text.endswith("=soft-error") for text in found) == is_injected
@@ -177,9 +179,9 @@ def test_only_a_function_that_returns_responses_gets_an_error_in_the_body(result
 @pytest.mark.parametrize("pages", [True, False])
 def test_an_outage_of_one_tool_does_not_reach_the_pager(pages):
     def saga(world):
-        page = world.tool(lambda text: None, name="page", cls=2, escalates=True)
+        page = world.tool(lambda text: None, name="page", effect="convergent", alert=True)
         try:
-            world.tool(lambda: None, name="charge", cls=4)()
+            world.tool(lambda: None, name="charge", effect="compensable")()
         except Exception as error:  # noqa: BLE001
             if pages:
                 page(f"charge failed: {error!r}")
@@ -201,7 +203,7 @@ def test_a_retry_with_a_key_that_returns_the_same_id_is_applied_once(arguments, 
             made.append(1)
             return {"id": f"pay_{1 if is_honoured else len(made)}"}
 
-        charge = world.tool(charge, cls=4, ref="id")
+        charge = world.tool(charge, effect="compensable", ref="id")
         try:
             charge(**arguments)
         except TimeoutError:

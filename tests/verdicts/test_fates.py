@@ -57,7 +57,7 @@ WRITES = {
     "reserve": write("reserve", undo="release"),
     "bill": write("bill", undo="void"),
     "index": write("index"),
-    "announce": write("announce", irreversible=True),
+    "announce": write("announce", effect="irreversible"),
 }
 
 
@@ -537,7 +537,7 @@ def test_a_duplicate_from_the_default_retry_of_an_sdk_is_a_warning(is_configured
     def publish(sns, topic):
         sns.publish(TopicArn=topic, Message="sold")
 
-    @explore(saga=publish, systems=[observed("aws", writes=[write("sns.Publish", irreversible=True)])])
+    @explore(saga=publish, systems=[observed("aws", writes=[write("sns.Publish", effect="irreversible")])])
     def test():
         with mock_aws():
             keys = {"aws_access_key_id": "made-up", "aws_secret_access_key": "made-up"}

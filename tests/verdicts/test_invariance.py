@@ -165,7 +165,7 @@ def verdict(bug, style):
     app, made = service(style)
     writes = [
         write("POST /holds", undo="DELETE /holds/{id}", ref=style.envelope),
-        write("POST /mails", irreversible=True),
+        write("POST /mails", effect="irreversible"),
     ]
 
     async def awaited():

@@ -31,7 +31,7 @@ SHOP = observed(
     writes=[
         write("POST /holds", undo="DELETE /holds/{id}", name="hold"),
         write("POST /charges", undo="POST /refunds", by="charge", name="charge"),
-        write("POST /mails", irreversible=True, key=False, name="mail"),
+        write("POST /mails", effect="irreversible", key=False, name="mail"),
         write("POST /pages", alert=True, name="page"),
     ],
 )

@@ -69,11 +69,13 @@ def reminder(take="expiring", *, releases=True, counts=False):
     return remind
 
 
-def run(saga, plan=None, *, guarantee=None, upsert=False, **options):
-    setters = [write(name, undo="delete", ref="key", upsert=upsert) for name in ("set", "setnx", "add")]
+def run(saga, plan=None, *, guarantee=None, idempotent=False, **options):
+    setters = [
+        write(name, undo="delete", ref="key", idempotent=idempotent) for name in ("set", "setnx", "add")
+    ]
     systems = [
         observed(Cache, writes=setters),
-        observed(Phone, writes=[write("text", irreversible=True), write("count")]),
+        observed(Phone, writes=[write("text", effect="irreversible"), write("count")]),
     ]
     delivery = {"phone.text": guarantee} if guarantee else {}
     test = explore(saga=saga, systems=systems, delivery=delivery, **options)(lambda: saga(Cache(), Phone()))
@@ -146,5 +148,5 @@ def test_the_duplicate_of_a_redelivery_after_the_release_needs_the_declaration(g
 
 @pytest.mark.parametrize(("guarantee", "expected"), [(None, {"unrecorded-call"}), ("at-most-once", set())])
 def test_the_loss_of_a_redelivery_that_finds_the_marker_needs_the_declaration(guarantee, expected):
-    options = {"redeliver": True, "guarantee": guarantee, "upsert": True}
+    options = {"redeliver": True, "guarantee": guarantee, "idempotent": True}
     assert problems(run(reminder(releases=False), "phone.text.1=timeout", **options)) == expected

@@ -31,9 +31,9 @@ def lock_with_retry():
 
 
 @pytest.mark.parametrize("fault", ["lost", "late", "late-end", "duplicate"])
-@pytest.mark.parametrize("options", [{}, {"undo": "unlock"}, {"irreversible": True}], ids=str)
+@pytest.mark.parametrize("options", [{}, {"undo": "unlock"}, {"effect": "irreversible"}], ids=str)
 def test_repeated_upsert_has_one_effect(fault, options):
-    doors = observed(Doors, writes=[write("lock", upsert=True, **options)])
+    doors = observed(Doors, writes=[write("lock", idempotent=True, **options)])
     campaign = explored(lock_with_retry, f"doors.lock.1={fault}", systems=[doors])
     assert findings(campaign) == set()
     assert len(campaign.replayed.effects) == 1
@@ -45,7 +45,7 @@ def test_upsert_after_its_undo_is_a_new_effect():
             call("front")
 
     campaign = explored(
-        saga, "", systems=[observed(Doors, writes=[write("lock", undo="unlock", upsert=True)])]
+        saga, "", systems=[observed(Doors, writes=[write("lock", undo="unlock", idempotent=True)])]
     )
     assert [effect.id for effect in campaign.replayed.residue] == [2]
 
@@ -83,7 +83,7 @@ def replay(saga, plan, *writes):
     return campaign.replayed
 
 
-@pytest.mark.parametrize(("options", "effects"), [({}, 1), ({"upsert": False}, 2)])
+@pytest.mark.parametrize(("options", "effects"), [({}, 1), ({"idempotent": False}, 2)])
 def test_retry_of_an_idempotent_aws_operation(aws, options, effects):
     s3 = aws.client("s3")
     s3.create_bucket(Bucket="backups")

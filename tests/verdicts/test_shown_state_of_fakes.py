@@ -32,12 +32,12 @@ class Store(System):
     name = "store"
     holds = Table()
 
-    @operation(effect="reversible", ref="id")
+    @operation(effect="reversible", ref="id", undo="release")
     def hold(self, order: str):
         self.holds.put(order, {"id": order, "status": "held"})
         return {"id": order}
 
-    @operation(effect="reversible", undoes="hold", ref="order")
+    @operation(effect="reversible", ref="order")
     def release(self, order: str):
         if order in self.holds:
             self.holds.drop(order)

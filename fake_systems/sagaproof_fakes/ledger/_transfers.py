@@ -29,6 +29,7 @@ class Transfers(Accounts):
         status=201,
         ref="id",
         amount="amount",
+        undo="reverse_transfer",
         meanwhile={"meddled": "_transfer_referred", "consumed": "_account_frozen"},
     )
     def post_transfer(
@@ -54,7 +55,6 @@ class Transfers(Accounts):
         route="POST /transfers/{transfer_id}/reverse",
         ref="transfer_id",
         amount="amount",
-        undoes=("post_transfer", "post_pending"),
     )
     def reverse_transfer(self, *, transfer_id: str, reference: str | None = None) -> dict[str, Any]:
         """Reverse a posted transfer with a counter-entry, once. Both entries remain."""
@@ -106,6 +106,7 @@ class Transfers(Accounts):
         status=201,
         ref="id",
         amount="amount",
+        undo="reverse_transfer",
         meanwhile={"meddled": "_transfer_referred", "consumed": "_account_frozen"},
     )
     def post_pending(

@@ -171,8 +171,6 @@ class WorldHandle:
         idempotent: bool | None = None,
         errors: ErrorFor | None = None,
         name: str | None = None,
-        cls: int | None = None,
-        escalates: bool = False,
     ) -> Callable[..., Any]:
         """Wrap a callable, sync or async, so that its calls get faults and each success counts as an effect.
 
@@ -193,19 +191,17 @@ class WorldHandle:
             errors: Returns the exception that the callable's client would raise for a status such as 503.
                 Without it, a status is raised as `ToolError`.
             name: Replaces the callable's name in plans.
-            cls: The older spelling of `effect`, as a number from 1 to 5.
-            escalates: The older spelling of `alert`.
         """
         called = name or str(getattr(fn, "__name__", ""))
         if not called.isidentifier():
             raise UsageError(f"{fn!r} has no usable name", advice="Pass name=, an identifier.")
         spec = ToolSpec(
             called,
-            effect_class(effect, cls, of=repr(called)),
+            effect_class(effect, of=repr(called)),
             undo,
             ref,
             amount,
-            alert or escalates,
+            alert,
             idempotent,
             errors,
             key=key,

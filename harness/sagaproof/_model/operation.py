@@ -43,25 +43,14 @@ class EffectClass(IntEnum):
     IRREVERSIBLE = 5  # the pivot: mail, payout
 
 
-class _InvalidEffectClass(UsageError, ValueError):
-    """`@operation(cls=6)` raises a `ValueError` in released code, which callers may catch."""
-
-
-def effect_class(effect: object, cls: object, *, of: str) -> EffectClass:
-    """Return the class that a declaration gives by name (`effect=`) or by number (`cls=`).
-
-    Raises `UsageError`, which names the declaration `of`, unless exactly one of them is given and valid.
-    """
+def effect_class(effect: object, *, of: str) -> EffectClass:
+    """Return the class that `effect=` names, or raise a `UsageError` about the declaration `of`."""
     by_name = {member.name.lower(): member for member in EffectClass}
-    advice = f"Pass effect= with one of {', '.join(map(repr, by_name))}."
-    if (effect is None) == (cls is None):
-        problem = "has no effect class" if effect is None else "has both effect= and cls="
-        raise UsageError(f"{of} {problem}", advice=advice)
     for name, member in by_name.items():
-        if effect in (name, member) or cls == member:
+        if effect in (name, member):
             return member
-    given = f"cls={cls!r}" if effect is None else f"effect={effect!r}"
-    raise _InvalidEffectClass(f"{of} has {given}", advice=advice)
+    problem = "has no effect class" if effect is None else f"has effect={effect!r}"
+    raise UsageError(f"{of} {problem}", advice=f"Pass effect= with one of {', '.join(map(repr, by_name))}.")
 
 
 class Vendor(NamedTuple):

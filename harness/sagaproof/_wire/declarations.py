@@ -272,8 +272,6 @@ def write(
     alert: bool = False,
     key: str | bool | None = None,
     name: str | None = None,
-    irreversible: bool = False,
-    upsert: bool | None = None,
     replaces: str | Literal[False] | None = None,
     undo_on: object = None,
 ) -> Write:
@@ -297,8 +295,6 @@ def write(
         key: Replaces the idempotency key of the service, or the token of an AWS operation. False says that
             the call has none.
         name: The name of the operation in plans and reports.
-        irreversible: The older spelling of `effect="irreversible"`.
-        upsert: The older spelling of `idempotent`.
         replaces: The route of an earlier write that needs no undo after this one, as an authorization needs
             none after its capture. False says that it replaces nothing, although it looks as if it did.
         undo_on: The service that receives the undo, if that is another one: the result of `observed`, or a
@@ -306,9 +302,7 @@ def write(
     """
     parsed, undos = Route.parse(route), _undo_routes(undo)
     if effect is not None:
-        cls = effect_class(effect, None, of=f"write({route!r})")
-    elif irreversible:
-        cls = EffectClass.IRREVERSIBLE
+        cls = effect_class(effect, of=f"write({route!r})")
     else:
         cls = EffectClass.CONVERGENT if alert else EffectClass.COMPENSABLE
     if cls is EffectClass.READ:
@@ -316,8 +310,6 @@ def write(
     replaced = replaces if replaces is None or replaces is False else Route.parse(replaces)
     has_undo, is_convergent = undo is not None, cls is EffectClass.CONVERGENT
     problems = {
-        "has both effect= and irreversible=": effect is not None and irreversible,
-        "has both idempotent= and upsert=": idempotent is not None and upsert is not None,
         "has an empty list as its undo": has_undo and not undos,
         f"lists a route twice in undo={undo!r}": len(set(undos)) < len(undos),
         f"is one of several routes in its own undo={undo!r}": parsed in undos and len(undos) > 1,
@@ -335,8 +327,6 @@ def write(
         if found:
             raise UsageError(f"write({route!r}) {problem}", advice="Remove or correct one of the options.")
     _check_name(name)
-    if idempotent is None:
-        idempotent = upsert
     if idempotent is None and is_convergent and not alert:  # a second alert is a second message
         idempotent = True
     server = None if undo_on is None else _service_for_undos(undo_on, undos)

@@ -66,6 +66,7 @@ class VendorDialect[F: System]:
             error, except for parameters that a subclass adds. With None, all are accepted.
         reserved: Words that are part of a route although an id could stand in their place, such as "search".
         derived: The arguments that `choose` adds.
+        extra_undos: For an inherited operation, further operations that compensate it, as in a `System`.
         undo_parts: For an operation whose compensation takes several calls, their operations.
         sends: The types of the events that it may `emit`.
     """
@@ -85,6 +86,7 @@ class VendorDialect[F: System]:
     wire_names: ClassVar[Mapping[str, Collection[str]] | None] = None
     reserved: ClassVar[frozenset[str]] = frozenset()
     derived: ClassVar[frozenset[str]] = frozenset()
+    extra_undos: ClassVar[Mapping[str, str | Sequence[str]]] = {}
     undo_parts: ClassVar[Mapping[str, tuple[str, ...]]] = {}
     sends: ClassVar[tuple[str, ...]] = ()
     is_smtp: ClassVar[bool] = False

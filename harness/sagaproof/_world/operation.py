@@ -1,8 +1,8 @@
 """The decorators with which a system declares its operations and invariants."""
 
 import inspect
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass
 from functools import lru_cache
 from math import inf
 from types import UnionType
@@ -37,8 +37,7 @@ class _Mark:
     status: int
     ref: str | None
     amount: str | None
-    undo: str | None
-    undoes: tuple[str, ...]
+    undos: tuple[str, ...]
     restores: tuple[str, str] | None
     escalates: bool
     keyed: bool | None
@@ -72,17 +71,13 @@ def operation[**P, R](
     status: int = 200,
     ref: str | None = None,
     amount: str | None = None,
-    undo: str | None = None,
+    undo: str | Sequence[str] | None = None,
     restores: tuple[str, str] | None = None,
     alert: bool = False,
     key: bool | None = None,
     traits: tuple[str, ...] = (),
     bulk: str | None = None,
     meanwhile: Mapping[str, str] | None = None,
-    cls: int | None = None,
-    undoes: str | tuple[str, ...] = (),
-    escalates: bool = False,
-    keyed: bool | None = None,
 ) -> Callable[[Callable[P, R]], Callable[P, R]]:
     """Declare a method of a `System` as an operation that the code under test can call.
 
@@ -93,8 +88,8 @@ def operation[**P, R](
         status: The status code of a successful response.
         ref: The parameter or response field that identifies the object.
         amount: The parameter or response field that holds an amount in minor units.
-        undo: The name of the operation that compensates this one. It finds the effect by its own `ref`.
-            An operation that a subclass redeclares inherits it.
+        undo: The name of the operation that compensates this one, or several names if any one of them does.
+            An undo finds the effect by its own `ref`. An operation that a subclass redeclares inherits it.
         restores: `(table, field)`. Writing the previous value of that field undoes a write.
         alert: Whether a call alerts a person.
         key: False if the operation ignores idempotency keys. By default every write honours them.
@@ -103,31 +98,22 @@ def operation[**P, R](
         meanwhile: Concurrent writes that can follow a call. Maps "meddled" (the object is changed),
             "consumed" (it is used up, so the undo is refused) or "bounced" (it is sent back) to the name of a
             method that takes the call's `Effect`. A field in `restores` can always be "meddled" with.
-        cls: The older spelling of `effect`, as a number from 1 to 5.
-        undoes: The older spelling of `undo`, on the compensation: the operations that it compensates.
-        escalates: The older spelling of `alert`.
-        keyed: The older spelling of `key`.
     """
-    if not isinstance(undo, str | None):
-        raise UsageError(f"an @operation has undo={undo!r}", advice="Pass the name of one operation.")
     if not isinstance(key, bool | None):
         raise UsageError(
             f"an @operation has key={key!r}",
             advice="A fake reads the Idempotency-Key header. Omit key=, or pass key=False to ignore it.",
         )
-    if key is not None and keyed is not None:
-        raise UsageError("an @operation has both key= and keyed=", advice="Pass only key=.")
     mark = _Mark(
-        effect_class(effect, cls, of="an @operation"),
+        effect_class(effect, of="an @operation"),
         route,
         status,
         ref,
         amount,
-        undo,
-        (undoes,) if isinstance(undoes, str) else tuple(undoes),
+        () if undo is None else _undo_names(undo, of="an @operation has undo="),
         restores,
-        alert or escalates,
-        keyed if key is None else key,
+        alert,
+        key,
         frozenset(traits),
         bulk,
         tuple((meanwhile or {}).items()),
@@ -138,6 +124,13 @@ def operation[**P, R](
         return fn
 
     return declare
+
+
+def _undo_names(undo: object, *, of: str) -> tuple[str, ...]:
+    names = tuple(undo) if isinstance(undo, list | tuple) else (undo,)
+    if not names or not all(isinstance(name, str) for name in names):
+        raise UsageError(f"{of}{undo!r}", advice="Pass the name of an operation, or a list of alternatives.")
+    return names
 
 
 def invariant[**P, R](fn: Callable[P, R]) -> Callable[P, R]:
@@ -161,49 +154,62 @@ def declared(
     for name, member in inspect.getmembers(owner, inspect.isfunction):
         mark = getattr(member, _MARK, None)
         if isinstance(mark, _Mark):
-            marks[name] = _with_inherited_undo(owner, name, mark)
+            marks[name] = mark
         if getattr(member, _INVARIANT, False):
             invariants.append(name)
+    undone = _undone_operations(owner, system, marks)
     operations = {
-        name: _declare(owner, system, name, getattr(owner, name), mark)
-        for name, mark in _with_undos_linked(marks, system).items()
+        name: _declare(owner, system, name, mark, undoes=tuple(undone[name])) for name, mark in marks.items()
     }
     for known in operations.values():
         required = known.required if undoes_by_key else frozenset()
-        check_sound(known.operation, known.types, required, operations, owner)
+        check_sound(known.operation, known.types, required, owner)
     return operations, tuple(invariants)
 
 
-def _with_inherited_undo(owner: type, name: str, mark: _Mark) -> _Mark:
-    """Keep the undo of an operation that a subclass redeclares, unless the subclass has removed that undo."""
+def _undone_operations(owner: type, system: str, names: Collection[str]) -> dict[str, list[str]]:
+    """Return for each operation those that it compensates, in the order of their definition."""
+    for name in vars(owner).get("extra_undos", {}):
+        if name not in names:
+            raise UsageError(
+                f"extra_undos of {owner.__name__} names {name!r}, which is not an operation of {system}",
+                advice=suggest(name, names),
+            )
+    undone: dict[str, list[str]] = {name: [] for name in names}
+    members = dict.fromkeys(name for base in reversed(owner.__mro__) for name in vars(base))
+    for name in filter(undone.__contains__, members):
+        for undo in _undos_of(owner, name):
+            if undo not in names:
+                raise UsageError(
+                    f"{system}.{name} has undo={undo!r}, which is not an operation of {system}",
+                    advice=suggest(undo, names),
+                )
+            undone[undo].append(name)
+    return undone
+
+
+def _undos_of(owner: type, name: str) -> list[str]:
+    """Return the latest `undo=` of an operation and its `extra_undos`, unless a subclass removed them."""
+    declaring: dict[str, type] = {}
     for base in owner.__mro__:
-        declaration = getattr(vars(base).get(name), _MARK, None)
-        if declaration is not None and declaration.undo is not None:
-            undo = declaration.undo
-            is_removed = _is_operation(base, undo) and not _is_operation(owner, undo)
-            return replace(mark, undo=None if is_removed else undo)
-    return mark
+        mark = getattr(vars(base).get(name), _MARK, None)
+        if mark is not None and mark.undos:
+            declaring = dict.fromkeys(mark.undos, base)
+            break
+    for base in owner.__mro__:
+        extra = vars(base).get("extra_undos", {})
+        if name in extra:
+            undos = _undo_names(extra[name], of=f"extra_undos of {base.__name__} maps {name!r} to ")
+            declaring |= dict.fromkeys(undos, base)
+    return [
+        undo
+        for undo, base in declaring.items()
+        if _is_operation(owner, undo) or not _is_operation(base, undo)
+    ]
 
 
 def _is_operation(owner: type, name: str) -> bool:
     return hasattr(getattr(owner, name, None), _MARK)
-
-
-def _with_undos_linked(marks: Mapping[str, _Mark], system: str) -> dict[str, _Mark]:
-    """Record each `undo=` on the operation that it names, which is where the world looks for it."""
-    linked = dict(marks)
-    for name, mark in marks.items():
-        if mark.undo is None:
-            continue
-        if mark.undo not in marks:
-            raise UsageError(
-                f"{system}.{name} has undo={mark.undo!r}, which is not an operation of {system}",
-                advice=suggest(mark.undo, marks),
-            )
-        compensation = linked[mark.undo]
-        if name not in compensation.undoes:
-            linked[mark.undo] = replace(compensation, undoes=(*compensation.undoes, name))
-    return linked
 
 
 def route_of(member: object) -> str:
@@ -217,14 +223,15 @@ def undo_of(name: str, operations: Mapping[str, Declared]) -> Declared | None:
     return next((d for d in operations.values() if name in d.operation.undoes), None)
 
 
-def _declare(owner: type, system: str, name: str, fn: Callable[..., Any], mark: _Mark) -> Declared:
+def _declare(owner: type, system: str, name: str, mark: _Mark, *, undoes: tuple[str, ...]) -> Declared:
+    fn = getattr(owner, name)
     params, hints = _signature(fn)
     more = [p for p in params if params[p].kind is inspect.Parameter.VAR_KEYWORD]
     names = [p for p in params if p not in {"self", "if_match", *more}]
     required = frozenset(p for p in names if params[p].default is inspect.Parameter.empty)
     keyed = mark.cls > EffectClass.READ if mark.keyed is None else mark.keyed
     described = Operation(
-        system, name, mark.cls, mark.ref, mark.amount, mark.undoes, mark.restores,
+        system, name, mark.cls, mark.ref, mark.amount, undoes, mark.restores,
         mark.escalates, keyed, _traits(mark), tuple(names), mark.bulk, mark.meanwhile,
         getattr(owner, "key_lifetime_s", inf),
     )  # fmt: skip

@@ -5,7 +5,7 @@ changes. Idempotency keys, fences, undo by key and lookup are built in.
 """
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any, ClassVar, NamedTuple, Protocol
 
@@ -65,7 +65,8 @@ class System:
 
     `name` identifies it in plans, in reports and as `world.<name>`. `hosts` are the host names that it serves
     over HTTP. `sends` lists the event types that it may `emit`. An idempotency key must be valid in a header
-    and no longer than `key_length_max`; None accepts any key.
+    and no longer than `key_length_max`; None accepts any key. `extra_undos` maps the name of an inherited
+    operation to further operations that compensate it, as alternatives to its own `undo=`.
 
     Set-up methods are ordinary methods. Their writes are not part of a run.
     """
@@ -75,6 +76,7 @@ class System:
     key_lifetime_s: ClassVar[float] = LIFETIME_S
     key_length_max: ClassVar[int | None] = 255
     sends: ClassVar[tuple[str, ...]] = ()
+    extra_undos: ClassVar[Mapping[str, str | Sequence[str]]] = {}
     _declared: dict[str, Declared]
     _invariants: ClassVar[tuple[str, ...]]
     _wraps_user_code: ClassVar[bool] = False

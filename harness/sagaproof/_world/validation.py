@@ -1,7 +1,7 @@
 """Validate the declaration of an operation when its class is created."""
 
 import inspect
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 
 from sagaproof._model.operation import MEANWHILE, Operation
 from sagaproof._signatures import signature_of
@@ -11,23 +11,15 @@ Types = Mapping[str, tuple[type, ...]]
 """For each parameter, the Python types that a JSON value may have; empty where anything may come."""
 
 
-def check_sound(
-    operation: Operation, types: Types, required: frozenset[str], known: Collection[str], owner: type
-) -> None:
+def check_sound(operation: Operation, types: Types, required: frozenset[str], owner: type) -> None:
     """Raise `UsageError` if an operation refers to something that does not exist, or cannot be undone."""
-    _check_undoes(operation, required, known)
+    _check_undoes(operation, required)
     _check_bulk(operation, types)
     for kind, method in operation.meanwhile:
         _check_meanwhile(operation, kind, method, owner)
 
 
-def _check_undoes(operation: Operation, required: frozenset[str], known: Collection[str]) -> None:
-    for target in operation.undoes:
-        if target not in known:
-            raise UsageError(
-                f"{operation.full} undoes {target!r}, which is not an operation of {operation.system}",
-                advice="Name an operation of the same system.",
-            )
+def _check_undoes(operation: Operation, required: frozenset[str]) -> None:
     if operation.undoes and not operation.ref:
         raise UsageError(
             f"{operation.full} undoes {', '.join(operation.undoes)} but has no ref",

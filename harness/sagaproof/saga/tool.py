@@ -33,7 +33,7 @@ __all__ = [
 class EffectClass(IntEnum):
     """The kind of effect that a tool has, which determines whether it is retried and undone.
 
-    `effect="compensable"`, `effect=EffectClass.COMPENSABLE` and `cls=4` are equivalent.
+    `effect="compensable"` and `effect=EffectClass.COMPENSABLE` are equivalent.
     """
 
     READ = 1
@@ -192,8 +192,6 @@ class Tool:
         approval: Whether a person must approve each call of this irreversible tool. None uses the runtime's
             setting.
         errors: `errors(error)` returns a `Verdict`, or None to use the default classification.
-        cls: The older spelling of `effect`, as a number from 1 to 5.
-        keyed: The older spelling of `key`.
 
     Raises:
         ToolMistake: If the declaration is incomplete or inconsistent.
@@ -221,21 +219,19 @@ class Tool:
         forward_only: bool = False,
         approval: bool | None = None,
         errors: Callable[[Exception], Verdict | None] | None = None,
-        cls: int | None = None,
-        keyed: bool | None = None,
     ) -> None:
         from sagaproof.saga._tools.schema import Schema  # noqa: PLC0415  # the package does not load pydantic
 
         self.call = call
         self.name: str = name or str(getattr(call, "__name__", type(call).__name__))
-        self.cls = _effect_class(self.name, effect, cls)
+        self.cls = _effect_class(self.name, effect)
         self.schema = Schema.of(call, self.name, schema)
         self.undo, self.lookup, self.fence = undo, lookup, fence
         self.still_stands, self.before, self.ref = still_stands, before, ref
         self.retry = retry or Retry()
         self.undo_retry = undo_retry or self.retry.for_undo()
         self.takes_key = takes_key(call)
-        self.keyed = _honours_key(self.name, key=key, keyed=keyed, default=self.takes_key)
+        self.keyed = _honours_key(self.name, key, default=self.takes_key)
         self.key_lifetime_s = key_lifetime_s
         self.undo_by_key = undo_by_key
         self.undo_takes_key = undo is not None and takes_key(undo)
@@ -281,43 +277,31 @@ class Tool:
 
 
 def tool(
-    *, effect: EffectName | EffectClass | None = None, cls: int | None = None, **options: Any
+    *, effect: EffectName | EffectClass | None = None, **options: Any
 ) -> Callable[[Callable[..., Any]], Tool]:
     """Return a decorator that turns a function into a `Tool`. See `Tool` for the parameters."""
 
     def make(call: Callable[..., Any]) -> Tool:
-        return Tool(call, effect=effect, cls=cls, **options)
+        return Tool(call, effect=effect, **options)
 
     return make
 
 
-def _effect_class(name: str, effect: object, cls: int | None) -> EffectClass:
-    """Return the effect class that exactly one of `effect` and `cls` declares."""
-    if isinstance(effect, str) and cls is None and effect in _EFFECTS:
+def _effect_class(name: str, effect: object) -> EffectClass:
+    if isinstance(effect, str) and effect in _EFFECTS:
         return _EFFECTS[effect]
-    if isinstance(effect, EffectClass) and cls is None:
+    if isinstance(effect, EffectClass):
         return effect
     names = ", ".join(map(repr, _EFFECTS))
-    if effect is None and cls is None:
+    if effect is None:
         raise ToolMistake(f"tool {name!r} declares no effect. Pass effect= with one of {names}")
-    if effect is not None and cls is not None:
-        raise ToolMistake(f"tool {name!r} has both effect= and cls=. Pass only effect=, with one of {names}")
-    if cls is None:
-        raise ToolMistake(f"tool {name!r}: effect={effect!r} is not valid. Use one of {names}")
-    try:
-        return EffectClass(cls)
-    except ValueError:
-        raise ToolMistake(
-            f"tool {name!r}: cls={cls!r} is not valid. Pass effect= with one of {names}"
-        ) from None
+    raise ToolMistake(f"tool {name!r}: effect={effect!r} is not valid. Use one of {names}")
 
 
-def _honours_key(name: str, *, key: object, keyed: bool | None, default: bool) -> bool:
-    """Return what `key`, or its older spelling, says about the service."""
+def _honours_key(name: str, key: object, *, default: bool) -> bool:
+    """Return what `key` says about the service."""
     if key is None:
-        return default if keyed is None else keyed
-    if keyed is not None:
-        raise ToolMistake(f"tool {name!r} has both key= and keyed=. Pass only key=")
+        return default
     if not isinstance(key, bool):
         # Taken as true, a name would make the runtime retry a call that never received its key.
         raise ToolMistake(

@@ -14,7 +14,7 @@ from django.test import TestCase
 from sagaproof import database, explore, observed, write
 
 PAY = observed("https://pay.test", writes=[write("POST /charges", undo="POST /refunds", by="charge")])
-MAIL = observed("https://mail.test", writes=[write("POST /messages", irreversible=True)])
+MAIL = observed("https://mail.test", writes=[write("POST /messages", effect="irreversible")])
 sent = []
 
 

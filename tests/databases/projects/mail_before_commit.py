@@ -65,7 +65,7 @@ def submit(form):
 with connection.schema_editor() as editor:
     editor.create_model(Draft)
 
-SMTP = observed(smtplib.SMTP, name="mail", writes=[write("sendmail", irreversible=True)])
+SMTP = observed(smtplib.SMTP, name="mail", writes=[write("sendmail", effect="irreversible")])
 
 
 @pytest.mark.parametrize("form", ["buggy", "fixed"])

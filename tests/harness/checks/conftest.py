@@ -28,13 +28,13 @@ class Bank(System):
     name = "bank"
     credits = Table(gone={"status": ("reversed",)})
 
-    @operation(cls=4, ref="id", amount="amount")
+    @operation(effect="compensable", ref="id", amount="amount", undo="reverse")
     def issue(self, *, to: str, amount: int) -> Row:
         """Give."""
         key = self.ids.next("cr")
         return self.credits.put(key, {"id": key, "to": to, "amount": amount, "left": amount, "status": "ok"})
 
-    @operation(cls=4, undoes="issue", ref="credit", amount="amount")
+    @operation(effect="compensable", ref="credit", amount="amount")
     def reverse(self, *, credit: str, amount: int | None = None) -> Row:
         """Take back, all that is left if no amount is given."""
         row = self.credits.get(credit)
@@ -65,18 +65,18 @@ class Crm(System):
         """Set up a ticket."""
         self.tickets.put(ticket, {"status": status, "priority": "low", "version": 1})
 
-    @operation(cls=1)
+    @operation(effect="read")
     def get_ticket(self, *, ticket: str) -> Row:
         """Read."""
         return {"ticket": ticket, **(self.tickets.get(ticket) or {})}
 
-    @operation(cls=3, ref="ticket", restores=("tickets", "status"))
+    @operation(effect="reversible", ref="ticket", restores=("tickets", "status"))
     def set_status(self, *, ticket: str, status: str) -> Row:
         """Write; the version rises even if nothing changes."""
         version = self.next_version(self.tickets[ticket])
         return {"ticket": ticket, **self.tickets.patch(ticket, status=status, version=version)}
 
-    @operation(cls=2, ref="ticket")
+    @operation(effect="convergent", ref="ticket")
     def set_priority(self, *, ticket: str, priority: str) -> Row:
         """Write what nobody takes back."""
         return {"ticket": ticket, **self.tickets.patch(ticket, priority=priority)}
@@ -90,20 +90,20 @@ class Hotel(System):
     cancellations = Table(gone={"kind": ("cancellation",)})
     guests = Table()
 
-    @operation(cls=3, ref="id", keyed=False)
+    @operation(effect="reversible", ref="id", key=False, undo=("cancel", "cancel_all", "cancel_counted"))
     def book(self, *, guest: str) -> Row:
         """Book a room."""
         key = self.ids.next("room")
         return self.rooms.put(key, {"id": key, "guest": guest, "status": "booked"})
 
-    @operation(cls=3, undoes="book", ref="room", keyed=False)
+    @operation(effect="reversible", ref="room", key=False)
     def cancel(self, *, room: str) -> Row:
         """Cancel a room, and once more, and once more."""
         key = self.ids.next("cancellation")
         self.cancellations.put(key, {"kind": "cancellation", "room": room})
         return self.rooms.patch(room, status="cancelled")
 
-    @operation(cls=3, undoes="book", ref="room", keyed=False)
+    @operation(effect="reversible", ref="room", key=False)
     def cancel_all(self, *, room: str) -> Row:
         """Cancel a room, and all others that its guest has."""
         guest = self.rooms[room]["guest"]
@@ -112,7 +112,7 @@ class Hotel(System):
                 self.rooms.patch(other, status="cancelled")
         return self.rooms[room]
 
-    @operation(cls=3, undoes="book", ref="room", keyed=False)
+    @operation(effect="reversible", ref="room", key=False)
     def cancel_counted(self, *, room: str) -> Row:
         """Cancel a room, and keep count of what its guest has cancelled."""
         guest = self.rooms[room]["guest"]
@@ -126,7 +126,7 @@ class Mail(System):
     name = "mail"
     sent = Table()
 
-    @operation(cls=5, ref="id", traits=("mail",))
+    @operation(effect="irreversible", ref="id", traits=("mail",))
     def send(self, *, to: str) -> Row:
         """Send."""
         key = self.ids.next("letter")
@@ -139,7 +139,7 @@ class Desk(System):
     name = "desk"
     cases = Table()
 
-    @operation(cls=2, ref="id", escalates=True)
+    @operation(effect="convergent", ref="id", alert=True)
     def open_case(self, *, text: str) -> Row:
         """Tell a person."""
         key = self.ids.next("case")

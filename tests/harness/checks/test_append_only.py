@@ -17,13 +17,13 @@ def ledger(*, declares_amounts: bool = True) -> type[System]:
         name = "book"
         entries = Table()
 
-        @operation(cls=4, ref="id", amount=declared)
+        @operation(effect="compensable", ref="id", amount=declared, undo="reverse")
         def post(self, amount: int) -> Mapping[str, Any]:
             """Append an entry."""
             key = self.ids.next("entry")
             return self.entries.put(key, {"id": key, "amount": amount, "reverses": None})
 
-        @operation(cls=4, undoes="post", ref="entry", amount=declared)
+        @operation(effect="compensable", ref="entry", amount=declared)
         def reverse(self, entry: str, amount: int | None = None) -> Mapping[str, Any]:
             key = self.ids.next("entry")
             return self.entries.put(
@@ -88,7 +88,7 @@ def test_a_reversed_entry_and_a_fenced_one_come_to_the_same() -> None:
 
 def test_such_a_ledger_keeps_the_contract_of_a_system() -> None:
     class Book(ledger()):  # type: ignore[misc]
-        @operation(cls=4, undoes="post", ref="entry", amount="amount")
+        @operation(effect="compensable", ref="entry", amount="amount")
         def reverse(self, entry: str, amount: int | None = None) -> Mapping[str, Any]:
             """Reverse an entry once."""
             if entry not in self.entries:

@@ -142,7 +142,7 @@ def test_writes_that_only_look_alike_or_converge_are_not_duplicates(judged: Judg
 
 def test_an_argument_that_is_changed_between_two_calls_is_not_a_duplicate(judged: Judged) -> None:
     def saga(world: Any) -> None:
-        post, row = world.tool(lambda row: row["n"], name="post", cls=4), {"n": 1}
+        post, row = world.tool(lambda row: row["n"], name="post", effect="compensable"), {"n": 1}
         post(row)
         row["n"] = 2
         post(row)

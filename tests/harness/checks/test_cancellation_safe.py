@@ -73,8 +73,8 @@ def books(*, swallows: bool) -> Callable[[Any], Any]:
         async def release(seat: str) -> None:
             """Give the seat back."""
 
-        reserve = world.tool(reserve, cls=3, undo="release", ref="seat")
-        release = world.tool(release, cls=3, ref="seat")
+        reserve = world.tool(reserve, effect="reversible", undo="release", ref="seat")
+        release = world.tool(release, effect="reversible", ref="seat")
         try:
             await reserve(seat="12a")
         except asyncio.CancelledError:

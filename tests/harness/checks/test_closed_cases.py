@@ -58,12 +58,12 @@ def test_another_open_case_counts_only_for_what_it_names(*, names_it: bool) -> N
 @pytest.mark.parametrize("refunds", [True, False])
 def test_a_page_that_is_taken_back_by_its_undo_tool(*, refunds: bool) -> None:
     def saga(world: Any) -> str:
-        charge = world.tool(lambda: "ch_1", name="charge", cls=4, ref="id", undo="refund")
-        refund = world.tool(lambda charge: charge, name="refund", cls=4, ref="charge")
+        charge = world.tool(lambda: "ch_1", name="charge", effect="compensable", ref="id", undo="refund")
+        refund = world.tool(lambda charge: charge, name="refund", effect="compensable", ref="charge")
         page = world.tool(
-            lambda text: text and "p_1", name="page", cls=2, ref="id", escalates=True, undo="end"
+            lambda text: text and "p_1", name="page", effect="convergent", ref="id", alert=True, undo="end"
         )
-        end = world.tool(lambda page: page, name="end", cls=2, ref="page")
+        end = world.tool(lambda page: page, name="end", effect="convergent", ref="page")
         paged = page(f"{charge()} stands")
         if refunds:
             refund("ch_1")

@@ -95,7 +95,7 @@ def give_credit(bank: Any) -> Tool:
                 raise NothingToUndo(str(error)) from error
             raise
 
-    @tool(cls=4, ref="id", undo=take_back, undo_by_key=True, lookup=sight(bank, "issue"))
+    @tool(effect="compensable", ref="id", undo=take_back, undo_by_key=True, lookup=sight(bank, "issue"))
     def credit(to: str, amount: int, *, key: str) -> Any:
         return bank.issue(to=to, amount=amount, key=key)
 
@@ -113,7 +113,7 @@ def send_letter(mail: Any) -> Tool:
             return look(step)
         return None
 
-    @tool(cls=5, lookup=look, fence=shut_out)
+    @tool(effect="irreversible", lookup=look, fence=shut_out)
     def letter(to: str, *, key: str) -> Any:
         return mail.send(to=to, key=key)
 

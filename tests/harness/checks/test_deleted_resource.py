@@ -19,19 +19,19 @@ class Shop(System):
     items = Table()
     stock = Table()
 
-    @operation(cls=3, ref="id")
+    @operation(effect="reversible", ref="id", undo="delete")
     def create(self) -> Mapping[str, Any]:
         key = self.ids.next("order")
         return self.orders.put(key, {"id": key})
 
-    @operation(cls=3, ref="id")
+    @operation(effect="reversible", ref="id")
     def add_item(self, order: str, *, takes_stock: bool = False) -> Mapping[str, Any]:
         if takes_stock:
             self.stock.patch("mug", left=0)
         key = self.ids.next("item")
         return self.items.put(key, {"id": key, "order": order})
 
-    @operation(cls=3, undoes="create", ref="order")
+    @operation(effect="reversible", ref="order")
     def delete(self, order: str) -> None:
         self.orders.drop(order)
 
@@ -62,10 +62,14 @@ def test_an_item_of_another_order_and_a_change_outside_the_order_are_found() -> 
 
 def with_tools(*, into: int | None = None, plan: str = "", **declared: Any) -> set[str]:
     def saga(world: Any) -> str:
-        create = world.tool(lambda: {"order_id": 1}, name="create", cls=3, ref="order_id", undo="delete")
+        create = world.tool(
+            lambda: {"order_id": 1}, name="create", effect="reversible", ref="order_id", undo="delete"
+        )
         add = world.tool(lambda order_id, count: {"id": order_id + count}, name="add", **declared)
-        delete = world.tool(lambda order_id: order_id and None, name="delete", cls=3, ref="order_id")
-        world.tool(lambda order_id: order_id, name="release", cls=3, ref="order_id")
+        delete = world.tool(
+            lambda order_id: order_id and None, name="delete", effect="reversible", ref="order_id"
+        )
+        world.tool(lambda order_id: order_id, name="release", effect="reversible", ref="order_id")
         order = create()["order_id"]
         add(order_id=into or order, count=1)
         delete(order)
@@ -79,17 +83,17 @@ def with_tools(*, into: int | None = None, plan: str = "", **declared: Any) -> s
     "declared", [{}, {"ref": "id"}, {"ref": "order_id"}, {"ref": "order_id", "undo": "delete"}], ids=str
 )
 def test_an_item_of_a_deleted_order_is_no_residue_with_tools(declared: dict[str, str], plan: str) -> None:
-    assert with_tools(cls=3, plan=plan, **declared) == set()
+    assert with_tools(effect="reversible", plan=plan, **declared) == set()
 
 
 @pytest.mark.parametrize(
     "declared",
     [
-        {"cls": 3, "into": 2},
-        {"cls": 3, "ref": "order_id", "undo": "release"},
-        {"cls": 3, "amount": "count"},
-        {"cls": 4},
-        {"cls": 5},
+        {"effect": "reversible", "into": 2},
+        {"effect": "reversible", "ref": "order_id", "undo": "release"},
+        {"effect": "reversible", "amount": "count"},
+        {"effect": "compensable"},
+        {"effect": "irreversible"},
     ],
     ids=str,
 )
@@ -100,9 +104,9 @@ def test_a_tool_whose_effect_outlasts_the_order_is_found(declared: dict[str, Any
 @pytest.mark.parametrize("undo", [None, "cancel"])
 def test_a_reference_that_the_caller_chose_needs_a_shared_undo(undo: str | None) -> None:
     def saga(world: Any) -> str:
-        world.tool(lambda order: order, name="open", cls=3, ref="order", undo="cancel")("o1")
-        world.tool(lambda order: order, name="book", cls=3, ref="order", undo=undo)("o1")
-        world.tool(lambda order: order, name="cancel", cls=3, ref="order")("o1")
+        world.tool(lambda order: order, name="open", effect="reversible", ref="order", undo="cancel")("o1")
+        world.tool(lambda order: order, name="book", effect="reversible", ref="order", undo=undo)("o1")
+        world.tool(lambda order: order, name="cancel", effect="reversible", ref="order")("o1")
         return "compensated"
 
     assert violated(saga) & RESIDUE == (set() if undo else RESIDUE)
@@ -136,5 +140,5 @@ def test_an_item_of_a_deleted_order_is_no_residue_when_observed(undo: str | None
 def test_an_observed_write_that_outlasts_the_order_is_found() -> None:
     assert when_observed("/orders/o2/items") >= RESIDUE
     assert when_observed("/orders/o1/items", inner_undo="POST /refunds") >= RESIDUE
-    assert when_observed("/orders/o1/items", irreversible=True) >= RESIDUE
+    assert when_observed("/orders/o1/items", effect="irreversible") >= RESIDUE
     assert when_observed("/orders/o1/items", undo="POST /orders/{id}/cancel") >= RESIDUE

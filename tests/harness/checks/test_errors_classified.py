@@ -134,7 +134,9 @@ def test_each_rate_limit_counts_from_when_it_was_received(judged: Judged) -> Non
 
 def test_a_header_that_does_not_reach_the_caller_is_not_binding(judged: Judged) -> None:
     def saga(world: Any) -> str:
-        page = world.tool(lambda: {"ok": True}, name="page", cls=2, errors=lambda _status: ValueError("no"))
+        page = world.tool(
+            lambda: {"ok": True}, name="page", effect="convergent", errors=lambda _status: ValueError("no")
+        )
         for _ in range(2):
             try:
                 page()

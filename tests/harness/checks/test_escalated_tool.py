@@ -29,7 +29,7 @@ def test_the_escalation_has_to_name_the_tool(title, is_enough):
             return "completed"
 
     script = Script("notify", (ToolCall("notify_patient", {}),))
-    courier = observed(Courier, writes=[write("send", irreversible=True)])
+    courier = observed(Courier, writes=[write("send", effect="irreversible")])
 
     @explore(agent=Dispatcher, scripts=[script], systems=["desk", courier], faults=0)
     def explored():

@@ -100,7 +100,7 @@ def test_completed_is_not_judged(judged: Judged) -> None:
 @pytest.mark.parametrize("text", ["announce went out", "something went out"])
 def test_an_effect_without_reference_or_key_is_named_by_its_operation(judged: Judged, text: str) -> None:
     def saga(world: Any) -> str:
-        world.tool(lambda: None, name="announce", cls=5)()
+        world.tool(lambda: None, name="announce", effect="irreversible")()
         world.direct.desk.open_case(text=text)
         return "escalated"
 

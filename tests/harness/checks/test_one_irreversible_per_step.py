@@ -132,15 +132,15 @@ def test_an_opaque_body_has_no_steps(run: Run) -> None:
 
 
 def test_a_tool_that_mails_twice_is_found_whatever_its_class(run: Run) -> None:
-    def saga(world: Any, cls: int) -> None:
+    def saga(world: Any, effect: str) -> None:
         def reply() -> dict[str, str]:
             world.direct.mail.send(to="ann", key="k1")
             return dict(world.direct.mail.send(to="bob", key="k2"))
 
-        world.tool(reply, cls=cls, ref="id")()
+        world.tool(reply, effect=effect, ref="id")()
 
-    for cls in (2, 5):
-        verdict = CHECK.judge(run(lambda world, cls=cls: saga(world, cls)))
+    for effect in ("convergent", "irreversible"):
+        verdict = CHECK.judge(run(lambda world, effect=effect: saga(world, effect)))
         assert verdict.state is State.VIOLATED
         assert_message(verdict.claim, "reply", "mail.send")
 
@@ -150,20 +150,20 @@ def test_a_tool_that_is_irreversible_as_the_mail_in_it_is_holds(run: Run) -> Non
         def reply() -> dict[str, str]:
             return dict(world.direct.mail.send(to="ann", key="k1"))
 
-        world.tool(reply, cls=5, ref="id")()
+        world.tool(reply, effect="irreversible", ref="id")()
 
     assert CHECK.judge(run(saga)).state is State.HELD
 
 
 def test_an_irreversible_tool_that_calls_another_is_found(run: Run) -> None:
     def saga(world: Any) -> None:
-        notify = world.tool(lambda: "n1", cls=5, name="notify", ref="id")
+        notify = world.tool(lambda: "n1", effect="irreversible", name="notify", ref="id")
 
         def pay_out() -> str:
             notify()
             return "p1"
 
-        world.tool(pay_out, cls=5, ref="id")()
+        world.tool(pay_out, effect="irreversible", ref="id")()
 
     verdict = CHECK.judge(run(saga))
 
@@ -173,8 +173,8 @@ def test_an_irreversible_tool_that_calls_another_is_found(run: Run) -> None:
 
 def test_tools_one_after_the_other_hold(run: Run) -> None:
     def saga(world: Any) -> None:
-        notify = world.tool(lambda: "n1", cls=5, name="notify", ref="id")
-        pay_out = world.tool(lambda: "p1", cls=5, name="pay_out", ref="id")
+        notify = world.tool(lambda: "n1", effect="irreversible", name="notify", ref="id")
+        pay_out = world.tool(lambda: "p1", effect="irreversible", name="pay_out", ref="id")
         pay_out()
         notify()
 

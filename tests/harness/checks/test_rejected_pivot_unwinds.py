@@ -110,7 +110,7 @@ def test_with_nothing_to_undo_to_say_refused_holds_and_to_escalate_does_not(run:
 
 def test_an_effect_that_cannot_be_undone_is_a_reason_to_escalate(run: Run) -> None:
     def uses_a_tool(world: Any) -> str:
-        stamp = world.tool(lambda: "s1", cls=3, name="stamp", ref="stamp")
+        stamp = world.tool(lambda: "s1", effect="reversible", name="stamp", ref="stamp")
         ref = stamp()
         return saga(world, lambda w, credit, error: tell(w, f"{error}: {ref} and {credit} stand"))
 

@@ -209,8 +209,10 @@ def unwinds_by(how: str, *, async_tools: bool) -> Callable[[Any], Any]:
 
         undos = []
         for name in ("first", "second"):
-            world.tool(lambda ref: ref, name=name, cls=3, ref="ref", undo=f"undo_{name}")(name)
-            undo = world.tool(done if async_tools else lambda ref: ref, name=f"undo_{name}", cls=3, ref="ref")
+            world.tool(lambda ref: ref, name=name, effect="reversible", ref="ref", undo=f"undo_{name}")(name)
+            undo = world.tool(
+                done if async_tools else lambda ref: ref, name=f"undo_{name}", effect="reversible", ref="ref"
+            )
             undos.insert(0, partial(undo, name))
 
         async def attempt(undo: Callable[[], Any], times: int = 3) -> bool:

@@ -209,7 +209,7 @@ def test_the_calls_of_a_wrapped_tool_are_part_of_it(restarted: Restarted, store:
 
         write = store.fresh(world)
         write("credit is next" if ahead else "begun")
-        world.tool(credit, cls=4)(to="ann")
+        world.tool(credit, effect="compensable")(to="ann")
         world.direct.hotel.book(guest="ann")
 
     for ahead, state in ((True, State.HELD), (False, State.VIOLATED)):

@@ -54,8 +54,8 @@ class Bank:
     def tools(self) -> list[Tool]:
         retry = Retry(1, wait_s=0)
         undo: dict[str, Any] = {"undo": self.undo, "undo_by_key": True, "undo_retry": retry}
-        credit = Tool(self.credit, cls=4, name="credit", ref="id", retry=retry, **undo)
-        return [credit, Tool(self.mail, cls=5, name="mail", retry=retry)]
+        credit = Tool(self.credit, effect="compensable", name="credit", ref="id", retry=retry, **undo)
+        return [credit, Tool(self.mail, effect="irreversible", name="mail", retry=retry)]
 
 
 @pytest.fixture

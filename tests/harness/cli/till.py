@@ -13,16 +13,16 @@ class Till(System):
     hosts = ("till.test",)
     sales = Table(gone={"status": ("void",)})
 
-    @operation(cls=4, ref="id", amount="amount")
+    @operation(effect="compensable", ref="id", amount="amount", undo="void")
     def sell(self, *, amount: int) -> dict[str, Any]:
         key = self.ids.next("sale")
         return dict(self.sales.put(key, {"id": key, "amount": amount, "status": "open"}))
 
-    @operation(cls=4, undoes="sell", ref="id")
+    @operation(effect="compensable", ref="id")
     def void(self, *, id: str) -> dict[str, Any]:  # noqa: A002
         return dict(self.sales.patch(id, status="void"))
 
-    @operation(cls=1)
+    @operation(effect="read")
     def look(self) -> dict[str, Any]:
         return {"count": len(self.sales)}
 

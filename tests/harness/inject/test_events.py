@@ -44,7 +44,7 @@ class Till(System):
     payments = Table(gone={"status": ("back",)})
     cases = Table()
 
-    @operation(cls=4, ref="id")
+    @operation(effect="compensable", ref="id", undo="give_back")
     def pay(self, order: str) -> dict[str, Any]:
         """Take the money for an order."""
         self.emit("money.in", {"order": order})
@@ -53,7 +53,7 @@ class Till(System):
         self.payments.put(order, {"id": order, "status": "paid"})
         return {"id": order}
 
-    @operation(cls=4, ref="id", undoes="pay")
+    @operation(effect="compensable", ref="id")
     def give_back(self, id: str) -> dict[str, Any]:  # noqa: A002  # what the answer calls it
         """Give it back."""
         if id not in self.payments:
@@ -62,25 +62,25 @@ class Till(System):
         self.emit("money.out", {"order": id})
         return {"id": id}
 
-    @operation(cls=3, ref="id")
+    @operation(effect="reversible", ref="id")
     def reserve(self, order: str) -> dict[str, Any]:
         """Reserve something, of which nobody is told."""
         self.payments.put(f"r-{order}", {"id": f"r-{order}"})
         return {"id": f"r-{order}"}
 
-    @operation(cls=3, ref="id")
+    @operation(effect="reversible", ref="id")
     def book(self, order: str) -> dict[str, Any]:
         """Book an order, which the built-in undo takes back."""
         self.payments.put(f"b-{order}", {"id": f"b-{order}"})
         self.emit("money.in", {"order": f"b-{order}"})
         return {"id": f"b-{order}"}
 
-    @operation(cls=1)
+    @operation(effect="read")
     def look(self) -> dict[str, Any]:
         """Read nothing."""
         return {}
 
-    @operation(cls=2, ref="id", escalates=True)
+    @operation(effect="convergent", ref="id", alert=True)
     def tell(self, text: str) -> dict[str, Any]:
         """Tell a person."""
         self.cases.put(text, {"id": text})
@@ -197,7 +197,7 @@ def test_an_operation_cannot_have_the_name_of_the_events() -> None:
         name: ClassVar[str] = "clash"
         sends: ClassVar[tuple[str, ...]] = ("a",)
 
-        @operation(cls=1)
+        @operation(effect="read")
         def events(self) -> dict[str, Any]:
             """Takes the name away."""
             return {}

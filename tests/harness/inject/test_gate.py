@@ -363,7 +363,7 @@ def test_an_exception_of_the_called_code_is_recorded_as_raised(under: Under) -> 
     def broken() -> None:
         raise ZeroDivisionError("by zero")
 
-    tap: Any = world.tool(broken, cls=3)
+    tap: Any = world.tool(broken, effect="reversible")
     with pytest.raises(ZeroDivisionError):
         tap()
     (told,) = (event for event in world.state.log if isinstance(event, Responded))
@@ -385,7 +385,7 @@ def test_called_code_that_breaks_when_nobody_waits_for_it_breaks_no_other_call(
         paid.append(order)
         return {"id": order}
 
-    tap: Any = world.tool(pay, cls=4, ref="id")
+    tap: Any = world.tool(pay, effect="compensable", ref="id")
     answer = try_to(lambda: tap("o_1"))
     assert isinstance(answer, TimeoutError if fault != "duplicate" else dict)
     world.direct.shop.send(order="a")

@@ -12,12 +12,12 @@ class Till(System):
     hosts = ("till.test",)
     sales = Table(gone={"status": ("void",)})
 
-    @operation(cls=4, ref="id", amount="amount")
+    @operation(effect="compensable", ref="id", amount="amount", undo="void")
     def sell(self, *, amount: int) -> dict[str, Any]:
         key = self.ids.next("sale")
         return dict(self.sales.put(key, {"id": key, "amount": amount, "status": "open"}))
 
-    @operation(cls=4, undoes="sell", ref="id")
+    @operation(effect="compensable", ref="id")
     def void(self, *, id: str) -> dict[str, Any]:  # noqa: A002
         return dict(self.sales.patch(id, status="void"))
 

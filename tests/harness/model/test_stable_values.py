@@ -69,7 +69,7 @@ def test_a_comparable_value_is_kept_unchanged() -> None:
 def test_a_saga_whose_tools_give_and_take_such_values_is_explored(make: Callable[[], Any]) -> None:
     @explore(systems=[], faults=1, families=["slow", "duplicate"])
     def body(world: World) -> None:
-        keep = world.tool(lambda what: what, cls=2, name="keep", idempotent=True)
+        keep = world.tool(lambda what: what, effect="convergent", name="keep", idempotent=True)
         keep(make())
 
     call(body)
@@ -89,7 +89,7 @@ def test_the_tool_gets_what_it_was_given_and_a_condition_sees_through() -> None:
         def keep(what: object) -> None:
             given.append(what)
 
-        world.tool(keep, cls=1)(receipt)
+        world.tool(keep, effect="read")(receipt)
 
     call(body)
 
@@ -110,7 +110,7 @@ def test_an_object_that_is_called_like_a_coroutine_function_is_awaited() -> None
 
     @explore(systems=[], faults=0)
     async def body(world: World) -> None:
-        given.append(await world.tool(Called(), cls=2, name="keep")("bolt"))
+        given.append(await world.tool(Called(), effect="convergent", name="keep")("bolt"))
         kept: list[object] = []
 
         class Store:
@@ -135,7 +135,7 @@ def test_a_plain_function_that_returns_an_awaitable_is_refused(recwarn: pytest.W
     @explore(systems=[], faults=0)
     async def body(world: World) -> None:
         with raises_message(UsageError, "'ship'"):
-            world.tool(ship, cls=3)()
+            world.tool(ship, effect="reversible")()
 
     call(body)
 

@@ -21,11 +21,11 @@ class Shop(System):
     name = "shop"
     orders = Table(volatile=("trace",))
 
-    @operation(cls=1)
+    @operation(effect="read")
     def look(self) -> dict[str, Any]:
         return {"at": self.clock.isoformat()}
 
-    @operation(cls=3, ref="id")
+    @operation(effect="reversible", ref="id")
     def order(self, at: Any = None, trace: Any = None) -> Any:
         name = self.ids.next("ord")
         return self.orders.put(name, {"id": name, "at": at, "trace": trace})

@@ -125,7 +125,7 @@ def retried_charge(key, **options):
         except httpx.TimeoutException:
             send().raise_for_status()
 
-    shop = observed("https://shop.test", key=key, writes=[write("POST /charges", irreversible=True)])
+    shop = observed("https://shop.test", key=key, writes=[write("POST /charges", effect="irreversible")])
 
     @explore(saga=charge, systems=[shop], **options)
     def test():

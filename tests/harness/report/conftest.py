@@ -37,25 +37,25 @@ class Shop(System):
     def add_ticket(self, name: str) -> None:
         self.tickets.put(name, {"id": name, "status": "open"})
 
-    @operation(cls=1)
+    @operation(effect="read")
     def get_ticket(self, *, ticket: str) -> Any:
         return self.tickets.get(ticket)
 
-    @operation(cls=4, ref="id", amount="amount")
+    @operation(effect="compensable", ref="id", amount="amount", undo="reverse_credit")
     def issue_credit(self, *, customer: str, amount: int) -> Any:
         name = self.ids.next("cr")
         row = {"id": name, "customer": customer, "amount": amount, "status": "issued"}
         return self.credits.put(name, row)
 
-    @operation(cls=4, undoes="issue_credit", ref="credit")
+    @operation(effect="compensable", ref="credit")
     def reverse_credit(self, *, credit: str) -> Any:
         return self.credits.patch(credit, status="reversed")
 
-    @operation(cls=3, restores=("tickets", "status"), ref="ticket")
+    @operation(effect="reversible", restores=("tickets", "status"), ref="ticket")
     def set_status(self, *, ticket: str, status: str) -> Any:
         return self.tickets.patch(ticket, status=status)
 
-    @operation(cls=5, ref="id")
+    @operation(effect="irreversible", ref="id")
     def send(self, *, text: str) -> Any:
         name = self.ids.next("msg")
         return self.mails.put(name, {"id": name, "text": text})

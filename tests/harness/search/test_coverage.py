@@ -28,9 +28,9 @@ GAP = (
 def tools(world: Any) -> tuple[Callable[..., Any], Callable[..., Any]]:
     """A seat to be reserved, and released again."""
     reserve = world.tool(
-        lambda seat: seat, name="reserve", cls=3, undo="release", ref="seat", idempotent=True
+        lambda seat: seat, name="reserve", effect="reversible", undo="release", ref="seat", idempotent=True
     )
-    return reserve, world.tool(lambda seat: seat, name="release", cls=3, ref="seat")
+    return reserve, world.tool(lambda seat: seat, name="release", effect="reversible", ref="seat")
 
 
 def reserves_last(world: Any) -> str:
@@ -87,7 +87,7 @@ def test_without_faults_or_with_runs_skipped_nothing_is_reported(explored: Calla
 
 def test_an_undo_is_not_wanted_past_the_irreversible(explored: Callable[..., Campaign]) -> None:
     def mails_first(world: Any) -> str:
-        world.tool(lambda text: text, name="mail", cls=5)("sold")
+        world.tool(lambda text: text, name="mail", effect="irreversible")("sold")
         return reserves_last(world)
 
     assert explored(mails_first, families=("outage",)).incomplete == []
@@ -122,11 +122,11 @@ def runtime(undone: bool) -> Callable[[Any], Any]:
         def give_back(step: Step) -> None:
             shop.undo_by_key("buy", step.key)
 
-        @tool(cls=3, undo=give_back, undo_by_key=True)
+        @tool(effect="reversible", undo=give_back, undo_by_key=True)
         def buy(item: str, *, key: str) -> Any:
             return shop.buy(item=item, key=key)
 
-        @tool(cls=1)
+        @tool(effect="read")
         def look(item: str) -> str:
             return item
 

@@ -39,7 +39,7 @@ class Shop(System):
     name = "shop"
     sold = Table()
 
-    @operation(cls=2, ref="id")
+    @operation(effect="convergent", ref="id")
     def buy(self, *, item: str) -> Any:
         """Buy one."""
         key = self.ids.next("tea")

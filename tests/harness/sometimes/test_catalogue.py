@@ -30,7 +30,7 @@ class Shop(System):
     name = "shop"
     sold = Table()
 
-    @operation(cls=3, ref="id")
+    @operation(effect="reversible", ref="id")
     def buy(self, *, item: str) -> dict[str, Any]:
         """Buy one."""
         key = self.ids.next("tea")

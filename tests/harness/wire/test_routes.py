@@ -26,23 +26,23 @@ class Shop(System):
 
     orders = Table()
 
-    @operation(cls=3, route="POST /orders", ref="order_id")
+    @operation(effect="reversible", route="POST /orders", ref="order_id")
     def place(self, *, order_id: str, items: int = 1, gift: bool = False) -> dict[str, Any]:
         return dict(self.orders.put(order_id, {"order_id": order_id, "items": items, "gift": gift}))
 
-    @operation(cls=1, route="GET /orders/{order_id}")
+    @operation(effect="read", route="GET /orders/{order_id}")
     def get_order(self, *, order_id: str) -> dict[str, Any]:
         return dict(self.orders[order_id])
 
-    @operation(cls=1, route="POST /orders/search")
+    @operation(effect="read", route="POST /orders/search")
     def search(self, *, tags: list[str] | None = None, limit: int | None = None) -> dict[str, Any]:
         return {"found": [], "tags": tags, "limit": limit}
 
-    @operation(cls=2, route="PUT /orders/{order_id}/lines/{line}", ref="order_id")
+    @operation(effect="convergent", route="PUT /orders/{order_id}/lines/{line}", ref="order_id")
     def set_line(self, *, order_id: str, line: int, note: str = "") -> None:
         self.orders.patch(order_id, **{f"line{line}": note})
 
-    @operation(cls=5)
+    @operation(effect="irreversible")
     def ship(self, *, order_id: str) -> None:
         """Has no route."""
 
@@ -171,7 +171,7 @@ def test_an_unreadable_route_is_an_error_of_the_system(route: str) -> None:
     class Odd(System):
         name = "odd"
 
-        @operation(cls=1, route=route)
+        @operation(effect="read", route=route)
         def look(self) -> None:
             pass
 
@@ -183,14 +183,14 @@ def test_a_route_may_name_only_parameters_of_its_operation_and_each_once() -> No
     class Odd(System):
         name = "odd"
 
-        @operation(cls=1, route="GET /orders/{oder_id}")
+        @operation(effect="read", route="GET /orders/{oder_id}")
         def look(self, *, order_id: str) -> None:
             pass
 
     class Twice(System):
         name = "twice"
 
-        @operation(cls=1, route="GET /orders/{order_id}/{order_id}")
+        @operation(effect="read", route="GET /orders/{order_id}/{order_id}")
         def look(self, *, order_id: str) -> None:
             pass
 
@@ -204,11 +204,11 @@ def test_two_operations_cannot_share_a_route() -> None:
     class Odd(System):
         name = "odd"
 
-        @operation(cls=1, route="GET /orders/{a}")
+        @operation(effect="read", route="GET /orders/{a}")
         def one(self, *, a: str) -> None:
             pass
 
-        @operation(cls=1, route="GET /orders/{b}")
+        @operation(effect="read", route="GET /orders/{b}")
         def two(self, *, b: str) -> None:
             pass
 

@@ -20,7 +20,13 @@ def test_a_system_describes_itself_as_declared() -> None:
         name = "shop"
 
         @operation(
-            cls=4, route="POST /orders", status=201, ref="id", amount="sum", traits=("mail",), escalates=True
+            effect="compensable",
+            route="POST /orders",
+            status=201,
+            ref="id",
+            amount="sum",
+            traits=("mail",),
+            alert=True,
         )
         def buy(self, item: str, *, n: int = 1, if_match: str | None = None) -> None: ...
 
@@ -42,10 +48,10 @@ def test_keys_are_honoured_by_every_write_unless_declared_otherwise(cls: int, *,
     class Shop(System):
         name = "shop"
 
-        @operation(cls=cls)
+        @operation(effect=EffectClass(cls))
         def usual(self) -> None: ...
 
-        @operation(cls=cls, keyed=not writes)
+        @operation(effect=EffectClass(cls), key=not writes)
         def unusual(self) -> None: ...
 
     operations = Shop().operations()
@@ -54,17 +60,11 @@ def test_keys_are_honoured_by_every_write_unless_declared_otherwise(cls: int, *,
     assert operations["unusual"].keyed is not writes
 
 
-@pytest.mark.parametrize("cls", [0, 6])
-def test_there_are_five_effect_classes(cls: int) -> None:
-    with raises_message(ValueError, f"cls={cls}"):
-        operation(cls=cls)
-
-
 def types_of(hint: Any) -> tuple[type, ...]:
     def buy(self: object, item: Any) -> None: ...
 
     buy.__annotations__["item"] = hint
-    shop = type("Shop", (System,), {"name": "shop", "buy": operation(cls=2)(buy)})
+    shop = type("Shop", (System,), {"name": "shop", "buy": operation(effect="convergent")(buy)})
     return tuple(shop().declarations()["buy"].types["item"])
 
 
@@ -102,19 +102,16 @@ def cancel(self: object, *, order: str) -> None: ...
 def refund(self: object, *, order: str, amount: int) -> None: ...
 
 
-def test_an_undo_of_what_is_not_there_is_refused() -> None:
-    with raises_message(UsageError, "shop.cancel", "'bye'"):
-        build("Shop", buy=operation(cls=3)(buy), cancel=operation(cls=3, undoes="bye", ref="order")(cancel))
-
-
 def test_an_undo_has_to_say_by_what_it_finds_the_effect() -> None:
+    undo = operation(effect="reversible")(cancel)
     with raises_message(UsageError, "shop.cancel", "ref="):
-        build("Shop", buy=operation(cls=3)(buy), cancel=operation(cls=3, undoes="buy")(cancel))
+        build("Shop", buy=operation(effect="reversible", undo="cancel")(buy), cancel=undo)
 
 
 def test_an_undo_must_run_with_nothing_but_its_reference() -> None:
+    undo = operation(effect="compensable", ref="order")(refund)
     with raises_message(UsageError, "shop.refund", "'amount'"):
-        build("Shop", buy=operation(cls=4)(buy), refund=operation(cls=4, undoes="buy", ref="order")(refund))
+        build("Shop", buy=operation(effect="compensable", undo="refund")(buy), refund=undo)
 
 
 def buy_many(self: object, *, items: list[str], when: str = "") -> None: ...
@@ -132,7 +129,7 @@ def sell(self: object, effect: object) -> None: ...
 )
 def test_a_bulk_parameter_has_to_be_there_and_a_list(bulk: str, named: list[str]) -> None:
     with raises_message(UsageError, *named):
-        build("Shop", buy=operation(cls=3, bulk=bulk)(buy_many))
+        build("Shop", buy=operation(effect="reversible", bulk=bulk)(buy_many))
 
 
 @pytest.mark.parametrize(
@@ -153,17 +150,19 @@ def test_a_concurrent_write_needs_a_known_kind_and_a_method(
     meanwhile: dict[str, str], named: list[str]
 ) -> None:
     with raises_message(UsageError, *named):
-        build("Shop", buy=operation(cls=3, meanwhile=meanwhile)(buy), sell=sell)
+        build("Shop", buy=operation(effect="reversible", meanwhile=meanwhile)(buy), sell=sell)
 
 
 @pytest.mark.parametrize("more", [{"bulk": "items"}, {"meanwhile": {"consumed": "sell"}}])
 def test_nothing_of_a_read_is_done_in_part_or_used_up(more: dict[str, Any]) -> None:
     with raises_message(UsageError, "shop.look"):
-        build("Shop", look=operation(cls=1, **more)(buy_many), sell=sell)
+        build("Shop", look=operation(effect="read", **more)(buy_many), sell=sell)
 
 
 def test_the_declaration_decides_which_faults_apply() -> None:
-    declare = operation(cls=4, bulk="items", amount="sum", meanwhile={"consumed": "sell", "bounced": "sell"})
+    declare = operation(
+        effect="compensable", bulk="items", amount="sum", meanwhile={"consumed": "sell", "bounced": "sell"}
+    )
     shop = build("Shop", buy=declare(buy_many), sell=sell)()
     assert shop.operations()["buy"].traits == {"bulk", "amount", "consumed", "bounced"}
 
@@ -176,9 +175,9 @@ def test_others_do_what_there_is_a_fault_for() -> None:
 def test_an_undo_may_undo_several_operations() -> None:
     shop = build(
         "Shop",
-        buy=operation(cls=3, ref="order")(buy),
-        rent=operation(cls=3, ref="order")(buy),
-        cancel=operation(cls=3, undoes=("buy", "rent"), ref="order")(cancel),
+        buy=operation(effect="reversible", ref="order", undo="cancel")(buy),
+        rent=operation(effect="reversible", ref="order", undo="cancel")(buy),
+        cancel=operation(effect="reversible", ref="order")(cancel),
     )()
     assert shop.operations()["cancel"].undoes == ("buy", "rent")
     assert shop.undo_operation("buy") == shop.undo_operation("rent") == "cancel"
@@ -189,25 +188,25 @@ def test_each_keyed_write_of_class_3_to_5_can_be_looked_up_and_undone_by_key() -
         name = "shop"
         orders = Table()
 
-        @operation(cls=1)
+        @operation(effect="read")
         def read(self) -> None: ...
 
-        @operation(cls=2)
+        @operation(effect="convergent")
         def note(self) -> None: ...
 
-        @operation(cls=3)
+        @operation(effect="reversible")
         def draft(self) -> None: ...
 
-        @operation(cls=4, ref="order")
+        @operation(effect="compensable", ref="order", undo="cancel")
         def buy(self) -> None: ...
 
-        @operation(cls=4, undoes="buy", ref="order")
+        @operation(effect="compensable", ref="order")
         def cancel(self, *, order: str) -> None: ...
 
-        @operation(cls=5)
+        @operation(effect="irreversible")
         def send(self) -> None: ...
 
-        @operation(cls=5, keyed=False)
+        @operation(effect="irreversible", key=False)
         def shout(self) -> None: ...
 
     built_in = Shop().operations().keys() - {"read", "note", "draft", "buy", "cancel", "send", "shout"}
@@ -215,18 +214,20 @@ def test_each_keyed_write_of_class_3_to_5_can_be_looked_up_and_undone_by_key() -
 
 
 def test_a_system_without_keys_gets_neither_lookup_nor_undo_by_key() -> None:
-    assert build("Shop", buy=operation(cls=4, keyed=False)(buy))().operations().keys() == {"buy"}
+    assert build("Shop", buy=operation(effect="compensable", key=False)(buy))().operations().keys() == {"buy"}
 
 
 def test_a_lookup_of_its_own_is_left_alone() -> None:
     def lookup(self: object) -> None: ...
 
-    shop = build("Shop", buy=operation(cls=4, keyed=True)(buy), lookup=operation(cls=1)(lookup))()
+    shop = build(
+        "Shop", buy=operation(effect="compensable", key=True)(buy), lookup=operation(effect="read")(lookup)
+    )()
     assert shop.operations()["lookup"].params == ()
 
 
 def test_an_operation_with_nothing_to_undo_raises() -> None:
-    shop = build("Shop", buy=operation(cls=2)(buy))()
+    shop = build("Shop", buy=operation(effect="convergent")(buy))()
     with raises_message(UsageError, "shop.buy"):
         shop.undo_operation("buy")
     with raises_message(UsageError, "'bye'") as caught:
@@ -238,13 +239,13 @@ def test_a_subclass_declares_its_own_and_keeps_those_of_its_base() -> None:
     class Shop(System):
         name = "shop"
 
-        @operation(cls=2)
+        @operation(effect="convergent")
         def buy(self) -> None: ...
 
     class Market(Shop):
         name = "market"
 
-        @operation(cls=2)
+        @operation(effect="convergent")
         def haggle(self) -> None: ...
 
     assert {op.full for op in Market().operations().values()} == {"market.buy", "market.haggle"}
@@ -279,16 +280,16 @@ def test_an_invariant_is_run_by_name_and_says_what_is_broken() -> None:
     ("name", "number"),
     [("read", 1), ("convergent", 2), ("reversible", 3), ("compensable", 4), ("irreversible", 5)],
 )
-def test_an_effect_class_is_given_by_name_or_by_number(name, number, world):
+def test_an_effect_class_is_given_by_name_or_by_member(name, number, world):
     class Both(System):
         name = "both"
 
         by_name = operation(effect=EffectClass(number).name.lower())(lambda _: None)
-        by_number = operation(cls=number)(lambda _: None)
+        by_member = operation(effect=EffectClass(number))(lambda _: None)
 
     world.tool(lambda: None, effect=name, name="wrapped")
 
-    assert Both().operations()["by_name"].cls is Both().operations()["by_number"].cls is EffectClass(number)
+    assert Both().operations()["by_name"].cls is Both().operations()["by_member"].cls is EffectClass(number)
     assert world.state.operations["tools.wrapped"].cls is EffectClass(number)
 
 
@@ -296,11 +297,8 @@ def test_an_effect_class_is_given_by_name_or_by_number(name, number, world):
     ("given", "named"),
     [
         ({}, ["effect="]),
-        ({"effect": "read", "cls": 1}, ["effect=", "cls="]),
         ({"effect": "compensatable"}, ["effect='compensatable'"]),
         ({"effect": ["read"]}, ["effect=['read']"]),
-        ({"cls": 6}, ["cls=6"]),
-        ({"cls": "read"}, ["cls='read'"]),
     ],
 )
 def test_an_invalid_effect_class_is_refused_with_the_valid_names(given, named, world):

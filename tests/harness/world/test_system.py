@@ -51,7 +51,7 @@ class Fragile(System):
     name = "fragile"
     rows = Table()
 
-    @operation(cls=3)
+    @operation(effect="reversible")
     def fail(self, *, how: str) -> None:
         """Fail after several writes."""
         self.rows.patch("a", n=2)
@@ -124,7 +124,7 @@ def test_an_operation_with_a_double_star_takes_any_field_and_still_needs_its_own
         name = "notes"
         rows = Table()
 
-        @operation(cls=3, ref="id")
+        @operation(effect="reversible", ref="id")
         def write(self, title: str, **more: Any) -> Any:
             """Keep it all."""
             return self.rows.put("n_1", {"id": "n_1", "title": title, **more})
@@ -308,7 +308,7 @@ def test_a_value_that_was_set_to_nothing_cannot_be_put_back_into_a_row_that_is_g
         name = "wardrobe"
         coats = Table()
 
-        @operation(cls=3, ref="coat", restores=("coats", "hook"))
+        @operation(effect="reversible", ref="coat", restores=("coats", "hook"))
         def take(self, *, coat: str, hook: int | None) -> None:
             self.coats.patch(coat, hook=hook)
 
@@ -324,7 +324,7 @@ def test_an_irreversible_call_can_be_fenced_but_not_undone() -> None:
         name = "post"
         letters = Table()
 
-        @operation(cls=5)
+        @operation(effect="irreversible")
         def send(self) -> None:
             self.letters.put("l", {})
 

@@ -10,6 +10,7 @@ from sagaproof._cli.journals import format_details, format_summary, read_overvie
 from sagaproof.saga import (
     AsyncRuntime,
     CallableDesk,
+    EffectClass,
     Record,
     Retry,
     Runtime,
@@ -32,7 +33,14 @@ def fail(*_args, **_kwargs):
 
 
 def failing(cls, **options):
-    return Tool(fail, cls=cls, name="fail", schema=Tool(grant, cls=1).schema.model, retry=Retry(1), **options)
+    return Tool(
+        fail,
+        effect=EffectClass(cls),
+        name="fail",
+        schema=Tool(grant, effect="read").schema.model,
+        retry=Retry(1),
+        **options,
+    )
 
 
 def everything(cases):
@@ -69,7 +77,16 @@ def printed(journal):
 def test_only_the_undo_gets_the_credentials(start, cases, journal):
     steps = []
     undo = lambda step: (steps.append(step), fail())  # noqa: E731
-    saga = start(Tool(grant, cls=4, ref="id", undo=undo, before=lambda _: {"password": "made-up-7"}, **ONCE))
+    saga = start(
+        Tool(
+            grant,
+            effect="compensable",
+            ref="id",
+            undo=undo,
+            before=lambda _: {"password": "made-up-7"},
+            **ONCE,
+        )
+    )
     result = saga.call("grant", ARGS, "set-password")
     reused = saga.call("grant", {**ARGS, "user": "eve"}, "set-password")
     ending = saga.give_up(RuntimeError(URL))
@@ -99,13 +116,16 @@ def test_error_of_a_call_is_redacted(start, cls):
 
 
 def test_reference_is_shown_whatever_its_name(start):
-    saga = start(Tool(lambda: {"token": "h_1"}, name="hold", cls=3, ref="token", undo=print))
+    saga = start(Tool(lambda: {"token": "h_1"}, name="hold", effect="reversible", ref="token", undo=print))
     assert saga.call("hold").text == 'ok: {"token":"h_1"}'
 
 
 def test_question_and_refused_call_are_redacted(start, cases, journal):
-    tools = Tool(grant, name="ask", cls=5, approval=True), Tool(grant, cls=3, undo=print)
-    saga = start(*tools, Tool(lambda: None, name="mail", cls=5))
+    tools = (
+        Tool(grant, name="ask", effect="irreversible", approval=True),
+        Tool(grant, effect="reversible", undo=print),
+    )
+    saga = start(*tools, Tool(lambda: None, name="mail", effect="irreversible"))
     assert saga.call("ask", ARGS).waits
     assert "made-up" not in printed(journal)
     saga.call("mail")
@@ -139,7 +159,7 @@ def test_case_that_was_journalled_unredacted_is_redacted_when_it_is_read(start, 
 
 
 def test_async_runtime_takes_names(journal):
-    saga = AsyncRuntime([Tool(grant, cls=1)], journal=journal, redact=["card_pin"]).start("s")
+    saga = AsyncRuntime([Tool(grant, effect="read")], journal=journal, redact=["card_pin"]).start("s")
     assert "made-up" not in asyncio.run(saga.call("grant", ARGS)).text
 
 

@@ -9,6 +9,7 @@ import pytest
 from sagaproof.saga import (
     ABSENT,
     IN_FLIGHT,
+    EffectClass,
     Found,
     NotApplied,
     Outcome,
@@ -56,7 +57,7 @@ def waits(monkeypatch: pytest.MonkeyPatch) -> list[float]:
 
 def saga_of(call: Callable[..., Any], journal: SqliteJournal | None = None, **options: Any) -> Saga:
     usual: dict[str, Any] = {
-        "cls": 4,
+        "effect": "compensable",
         "name": "credit",
         "undo": lambda _step: None,
         "ref": "id",
@@ -95,7 +96,7 @@ def test_a_refusal_is_not_tried_again_and_counts_as_not_applied(http: type[Http]
 @pytest.mark.parametrize("error", [ConnectionRefusedError(), 429])
 def test_undelivered_call_is_retried_and_then_fails(error: int | Exception, http: type[Http]) -> None:
     script = Script(http(error) if isinstance(error, int) else error)
-    assert one(script, keyed=False).outcome is Outcome.FAILED
+    assert one(script, key=False).outcome is Outcome.FAILED
     assert len(script.keys) == 3
 
 
@@ -105,13 +106,13 @@ def test_rejection_after_a_lost_response_proves_nothing(http: type[Http]) -> Non
 
 def test_ambiguous_call_is_not_retried_without_keys(http: type[Http]) -> None:
     script = Script(http(500), {"id": 1})
-    assert one(script, keyed=False).outcome is Outcome.UNKNOWN
+    assert one(script, key=False).outcome is Outcome.UNKNOWN
     assert len(script.keys) == 1
 
 
 def test_a_convergent_call_is_repeated_without_keys() -> None:
     script = Script(TimeoutError(), {})
-    assert one(script, cls=2, undo=None, keyed=False).ok
+    assert one(script, effect="convergent", undo=None, key=False).ok
 
 
 @pytest.mark.parametrize(
@@ -150,7 +151,7 @@ def test_missing_reference_is_looked_up_or_unknown() -> None:
     assert one(Script({}), lookup=lambda _step: Found({"id": 3})).ok
     assert one(Script({})).outcome is Outcome.UNKNOWN
     assert one(Script({}), undo_by_key=True).ok
-    assert one(Script({}), cls=2, undo=None).ok
+    assert one(Script({}), effect="convergent", undo=None).ok
 
 
 @pytest.mark.parametrize("answer", [{"id": 1, "x": object()}, {"id": 1, "x": math.nan}])
@@ -234,7 +235,7 @@ def test_call_is_not_sent_if_its_before_hook_fails() -> None:
 
 def test_reads_are_retried_and_leave_no_trace() -> None:
     journal = SqliteJournal(":memory:")
-    saga = saga_of(Script(TimeoutError(), 5), journal, cls=1, undo=None)
+    saga = saga_of(Script(TimeoutError(), 5), journal, effect="read", undo=None)
     assert saga.call("credit", {"what": "w"}).value == 5
     assert len(journal.read("order")) == 1
 
@@ -276,7 +277,7 @@ def test_expired_key_is_not_reused() -> None:
     script = Script(TimeoutError())
     made = Tool(
         script,
-        cls=4,
+        effect="compensable",
         name="credit",
         undo=lambda _step: None,
         ref="id",
@@ -295,5 +296,5 @@ def test_expired_key_is_not_reused() -> None:
 def test_result_with_a_lone_surrogate_is_encodable(cls: int) -> None:
     """What a model is sent goes as UTF-8: an answer that was cut off would end the agent."""
     for answer in ("cut off \ud83d", {"name": "cut off \ud83d"}, TimeoutError("cut off \ud83d")):
-        said = one(Script(answer), cls=cls, undo=None, ref=None).text
+        said = one(Script(answer), effect=EffectClass(cls), undo=None, ref=None).text
         assert b"cut off" in said.encode()

@@ -568,7 +568,7 @@ def test_call_fenced_during_go_on_is_reissued_or_outstanding(
 ) -> None:
     def runtime() -> Runtime:
         hooks: dict[str, Any] = {"undo": world.undo_by_ref, "lookup": world.look_up, "fence": world.fence}
-        return Runtime([world.tool("b", 4, keyed=False, **hooks)], journal=world, desk=world)
+        return Runtime([world.tool("b", 4, key=False, **hooks)], journal=world, desk=world)
 
     saga = runtime().start("order")
     world.lasting = {"b": "late/all", "look-up b": "refuse/all"}

@@ -57,14 +57,14 @@ def without_keys(world: World) -> Runtime:
         "undo": world.undo_each_time,
         "lookup": world.look_up,
         "still_stands": world.stands,
-        "keyed": False,
+        "key": False,
         "undo_repeatable": False,
     }
     tools = [
         world.tool("credit", 4, **hooks),
         world.tool("ticket", 3, **hooks),
-        world.tool("mail", 5, keyed=False),
-        world.tool("stamp", 2, keyed=False),
+        world.tool("mail", 5, key=False),
+        world.tool("stamp", 2, key=False),
     ]
     return runtime(world, tools)
 

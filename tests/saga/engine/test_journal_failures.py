@@ -81,7 +81,7 @@ class Services:
 
     def runtime(self) -> Runtime:
         tool = Tool(
-            self.call, name="do", cls=4, undo=self.undo, undo_by_key=True, lookup=self.look, ref="id",
+            self.call, name="do", effect="compensable", undo=self.undo, undo_by_key=True, lookup=self.look, ref="id",
             retry=Retry(2, wait_s=0),
         )  # fmt: skip
         desk = CallableDesk(lambda case, key: self.cases.setdefault(key, case))
@@ -196,7 +196,7 @@ def test_an_error_that_could_not_be_written_down_is_in_the_case_all_the_same() -
     journal = FailingJournal(at=at["outcome"])
     cases: list[Any] = []
     desk = CallableDesk(lambda case, _key: cases.append(case))
-    runtime = Runtime([Tool(mail, name="mail", cls=5)], journal=journal, desk=desk)
+    runtime = Runtime([Tool(mail, name="mail", effect="irreversible")], journal=journal, desk=desk)
     saga = runtime.start("order")
     with pytest.raises(JournalError):
         saga.call("mail", {"to": "kim"})

@@ -72,7 +72,7 @@ class Bank:
             return ABSENT
 
         usual: dict[str, Any] = {"undo_by_key": True, "ref": "id", "retry": Retry(3, wait_s=0)}
-        return [Tool(credit, cls=4, undo=reverse, lookup=look, **usual)]
+        return [Tool(credit, effect="compensable", undo=reverse, lookup=look, **usual)]
 
 
 @pytest.fixture

@@ -6,7 +6,16 @@ from typing import Any, Final
 
 import pytest
 
-from sagaproof.saga import AsyncRuntime, CallableDesk, Decision, Retry, Runtime, SqliteJournal, tool
+from sagaproof.saga import (
+    AsyncRuntime,
+    CallableDesk,
+    Decision,
+    EffectClass,
+    Retry,
+    Runtime,
+    SqliteJournal,
+    tool,
+)
 
 TWENTY: Final = {"amount": 20}
 LIFETIME_S: Final = 15
@@ -33,7 +42,7 @@ class Bank:
     def runtime(self, cls: int = 4, kind: Any = Runtime) -> Any:
         undo = (lambda _step: None) if cls == 4 else None
 
-        @tool(cls=cls, undo=undo, retry=Retry(attempts=1), key_lifetime_s=LIFETIME_S)
+        @tool(effect=EffectClass(cls), undo=undo, retry=Retry(attempts=1), key_lifetime_s=LIFETIME_S)
         def pay(amount: int, *, key: str) -> None:
             """Pay."""
             if self.before:
@@ -48,7 +57,7 @@ class Bank:
         return kind([pay, mail], journal=SqliteJournal(":memory:"), desk=desk, clock=lambda: self.now)
 
 
-@tool(cls=5)
+@tool(effect="irreversible")
 def mail() -> None:
     """The pivot."""
 

@@ -84,8 +84,8 @@ def test_an_open_call_is_not_sent_again_where_keys_are_not_honoured(
     world: World, crash: type[BaseException]
 ) -> None:
     world.keyed = False
-    die(world, crash, "a", keyed=False)
-    (saga,) = runtime(world, keyed=False).recover()
+    die(world, crash, "a", key=False)
+    (saga,) = runtime(world, key=False).recover()
     assert saga.call("a", {"what": "a"}).outcome is Outcome.UNKNOWN
     assert len(world.effects) == 1
 

@@ -28,7 +28,7 @@ def runtime(journal: Journal, undo: Callable[[Step], Any], **options: Any) -> Ru
 
     # Not repeatable: a second undo would be seen.
     usual: dict[str, Any] = {"undo_repeatable": False, "still_stands": lambda _step: False}
-    tool = Tool(sell, cls=4, undo=undo, ref="id", undo_retry=Retry(6, wait_s=0), **usual)
+    tool = Tool(sell, effect="compensable", undo=undo, ref="id", undo_retry=Retry(6, wait_s=0), **usual)
     return Runtime([tool], journal=journal, **options)
 
 
@@ -132,7 +132,7 @@ def undo(step):
     with open(undone, "a") as file:
         file.write(step.saga + "\\n")
 
-tool = Tool(sell, cls=4, undo=undo, ref="id", undo_repeatable=False, still_stands=lambda step: False)
+tool = Tool(sell, effect="compensable", undo=undo, ref="id", undo_repeatable=False, still_stands=lambda step: False)
 runtime = Runtime([tool], journal=SqliteJournal(path))
 print("ready", flush=True)
 sys.stdin.readline()
@@ -146,7 +146,7 @@ from sagaproof.saga import Runtime, SqliteJournal, Tool
 def sell(what, *, key):
     return {"id": key}
 
-tool = Tool(sell, cls=4, undo=lambda step: None, ref="id", undo_by_key=True)
+tool = Tool(sell, effect="compensable", undo=lambda step: None, ref="id", undo_by_key=True)
 saga = Runtime([tool], journal=SqliteJournal(sys.argv[1])).start("held")
 saga.call("sell", {"what": "lamp"}, "x")
 print("ready", flush=True)

@@ -55,7 +55,7 @@ class Shop:
             self.undone.append(step.saga)
 
         usual: dict[str, Any] = {"undo": take_back, "undo_by_key": True, "ref": "id"}
-        return Tool(sell, cls=4, **{**usual, **options})
+        return Tool(sell, effect="compensable", **{**usual, **options})
 
     def open(self, case: Case, key: str) -> None:
         if self.is_desk_down:
@@ -315,7 +315,7 @@ def test_a_record_of_a_later_release_parks_the_saga_until_that_release_is_there(
 
 def test_undo_removed_by_a_deploy_escalates(shop: Shop) -> None:
     shop.leave_open("b")
-    without = Tool(_sell_for_good, cls=2, name="sell")
+    without = Tool(_sell_for_good, effect="convergent", name="sell")
     shop.runtime(without).recover()
     (case,) = shop.cases.values()
     assert [(step.call_id, step.undo) for step in case.steps] == [("c1", "failed")]
@@ -323,7 +323,7 @@ def test_undo_removed_by_a_deploy_escalates(shop: Shop) -> None:
 
 def test_tool_removed_by_a_deploy_escalates(shop: Shop) -> None:
     shop.leave_open("b")
-    shop.runtime(Tool(_sell_for_good, cls=2, name="other")).recover()
+    shop.runtime(Tool(_sell_for_good, effect="convergent", name="other")).recover()
     (case,) = shop.cases.values()
     assert [(step.call_id, step.undo, step.note) for step in case.steps] == [("c1", "failed", "no tool")]
 

@@ -52,7 +52,7 @@ class Shop:
 
         desk = CallableDesk(lambda _case, key: self.told.append(key))
         with SqliteJournal(self.path) as journal:
-            runtime = Runtime([Tool(sell, cls=2)], journal=journal, desk=desk)
+            runtime = Runtime([Tool(sell, effect="convergent")], journal=journal, desk=desk)
             yield runtime
             runtime.close()
 

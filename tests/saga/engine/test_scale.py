@@ -23,7 +23,7 @@ def counter(undone: list[int], call: Callable[[int], None] = lambda _number: Non
     def undo(step: Step) -> None:
         undone.append(step.args["number"])
 
-    return Tool(count, cls=4, undo=undo, undo_by_key=True, ref="id", retry=Retry(1))
+    return Tool(count, effect="compensable", undo=undo, undo_by_key=True, ref="id", retry=Retry(1))
 
 
 def test_the_calls_of_one_turn_run_at_the_same_time() -> None:

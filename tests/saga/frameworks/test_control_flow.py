@@ -68,7 +68,7 @@ def test_a_graph_resumes_a_tool_that_wrote_before_it_paused(shop, graph, keyed):
         ask()
         return "paid"
 
-    declare(shop, pay, keyed=keyed, lookup=lookup_in(shop), errors=lambda _: pytest.fail("it is no error"))
+    declare(shop, pay, key=keyed, lookup=lookup_in(shop), errors=lambda _: pytest.fail("it is no error"))
     assert (graph.run(), shop.log) == (None, ["order/p"])
     assert (graph.run("yes"), shop.log) == ("ok: paid", ["order/p"] * 2)
     assert graph.saga.finish().status == "completed"

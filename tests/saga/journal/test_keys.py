@@ -8,7 +8,17 @@ from typing import Any
 import pytest
 from tests.messages import assert_message
 
-from sagaproof.saga import CallableDesk, Decision, Record, Retry, Runtime, SqliteJournal, Step, Tool
+from sagaproof.saga import (
+    CallableDesk,
+    Decision,
+    EffectClass,
+    Record,
+    Retry,
+    Runtime,
+    SqliteJournal,
+    Step,
+    Tool,
+)
 from sagaproof.saga._journal.keys import key_of
 from sagaproof.saga._journal.state import Question
 
@@ -42,7 +52,7 @@ def test_a_slash_in_an_id_costs_no_other_saga_its_effect() -> None:
     def reverse(step: Step) -> None:
         made.pop(step.key)
 
-    tool = Tool(credit, cls=4, undo=reverse, ref="id", retry=Retry(attempts=1))
+    tool = Tool(credit, effect="compensable", undo=reverse, ref="id", retry=Retry(attempts=1))
     runtime = Runtime([tool], journal=SqliteJournal(":memory:"), clock=lambda: 0.0)
     first, second = runtime.start("a"), runtime.start("a/b")
     assert first.call("credit", {"amount": 1}, "b/c").ok
@@ -55,8 +65,8 @@ def test_a_slash_in_an_id_costs_no_other_saga_its_effect() -> None:
 def test_a_slash_in_an_id_costs_no_other_saga_its_case() -> None:
     cases: dict[str, str] = {}
     desk = CallableDesk(lambda case, key: cases.setdefault(key, case.saga))
-    mail = Tool(_mail, cls=5, name="mail", approval=True)
-    broken = Tool(_broken, cls=5, retry=Retry(attempts=1))
+    mail = Tool(_mail, effect="irreversible", name="mail", approval=True)
+    broken = Tool(_broken, effect="irreversible", retry=Retry(attempts=1))
     options: dict[str, Any] = {"journal": SqliteJournal(":memory:"), "desk": desk, "clock": lambda: 0.0}
     runtime = Runtime([mail, broken], **options)
     runtime.start("a").call("mail", {"to": "x"}, "case")
@@ -74,7 +84,11 @@ def test_no_call_has_the_key_of_the_undo_of_another() -> None:
         return {"id": key}
 
     tool = Tool(
-        credit, cls=4, undo=lambda step: keys.append(step.undo_key), ref="id", retry=Retry(attempts=1)
+        credit,
+        effect="compensable",
+        undo=lambda step: keys.append(step.undo_key),
+        ref="id",
+        retry=Retry(attempts=1),
     )
     saga = Runtime([tool], journal=SqliteJournal(":memory:"), clock=lambda: 0.0).start("a")
     assert saga.call("credit", {}, "b").ok
@@ -137,7 +151,8 @@ def test_reads_have_keys_of_their_own_that_retries_keep() -> None:
         raise ConnectionRefusedError(item)
 
     tools = [
-        Tool(fail, name=name, cls=cls, retry=Retry(2, wait_s=0)) for name, cls in (("get", 1), ("put", 2))
+        Tool(fail, name=name, effect=EffectClass(cls), retry=Retry(2, wait_s=0))
+        for name, cls in (("get", 1), ("put", 2))
     ]
     saga = Runtime(tools, journal=SqliteJournal(":memory:")).start("Zoë")
     for tool, item, call_id in (("get", "a", "c"), ("get", "b", "c"), ("get", "a", "d"), ("put", "a", "c")):
@@ -157,7 +172,11 @@ def keyed_runtime(journal: SqliteJournal, sent: list[str]) -> Runtime:
     def undo(_step: Step, *, key: str) -> None:
         sent.append(key)
 
-    tools = [Tool(act, cls=4, undo=undo), Tool(act, name="mail", cls=5, approval=True), Tool(_broken, cls=5)]
+    tools = [
+        Tool(act, effect="compensable", undo=undo),
+        Tool(act, name="mail", effect="irreversible", approval=True),
+        Tool(_broken, effect="irreversible"),
+    ]
     desk = CallableDesk(lambda _case, key: sent.append(key))
     return Runtime(tools, journal=journal, desk=desk, clock=lambda: 0.0)
 

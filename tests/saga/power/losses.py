@@ -81,7 +81,7 @@ def runtime(machine: Machine, service: Service) -> Runtime:
             return service.do(key)
 
         return Tool(
-            call, cls=4, name=name, schema=What, ref="id", retry=Retry(1, wait_s=0),
+            call, effect="compensable", name=name, schema=What, ref="id", retry=Retry(1, wait_s=0),
             undo=service.undo, lookup=service.lookup, fence=service.fence,
         )  # fmt: skip
 

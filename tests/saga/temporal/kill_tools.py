@@ -42,7 +42,7 @@ def charge(order: int, *, key: str):
     post("charge", order, key)
 
 
-@tool(effect="irreversible", keyed=False, fence=fence, retry=RETRY)
+@tool(effect="irreversible", key=False, fence=fence, retry=RETRY)
 def ship(order: int, *, key: str):
     """The service does not deduplicate this call, so any repeat shows in its log."""
     if not post("ship", order, key):

@@ -614,7 +614,7 @@ def test_stripe_without_a_key_sends_nothing():
 def run(call):
     """Make one irreversible call without a key, give up, and return the result and the ending."""
     options = {"journal": SqliteJournal(":memory:"), "desk": CallableDesk(lambda *_: None)}
-    tool = Tool(lambda: call(), name="send", cls=5, retry=Retry(wait_s=0))  # noqa: PLW0108
+    tool = Tool(lambda: call(), name="send", effect="irreversible", retry=Retry(wait_s=0))  # noqa: PLW0108
 
     async def main():
         saga = AsyncRuntime([tool], **options).start("s")
@@ -646,7 +646,7 @@ def test_mail_that_some_recipients_got_is_applied():
 
 def test_error_that_is_being_handled_outside_the_tool_is_no_earlier_request():
     with serving("httpx", "refused") as (call, _), SqliteJournal(":memory:") as journal:
-        tool = Tool(lambda: call(), name="send", cls=5, retry=Retry(1))  # noqa: PLW0108
+        tool = Tool(lambda: call(), name="send", effect="irreversible", retry=Retry(1))  # noqa: PLW0108
         try:
             raise error_of("httpx", "303 refused")
         except httpx.ConnectError:

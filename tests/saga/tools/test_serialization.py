@@ -33,6 +33,7 @@ from typing_extensions import TypedDict
 from sagaproof.saga import (
     CallableDesk,
     Decision,
+    EffectClass,
     Found,
     NotApplied,
     PartialEffect,
@@ -82,7 +83,7 @@ def taking(annotation, cls=5, call=lambda _value: None):
         return call(value)
 
     act.__annotations__["value"] = annotation
-    return Tool(act, cls=cls, retry=Retry(1))
+    return Tool(act, effect=EffectClass(cls), retry=Retry(1))
 
 
 def runtime_of(*tools, journal=None):
@@ -125,7 +126,7 @@ def sent_again(annotation, value):
             raise NotApplied
 
     tools, journal = (
-        (taking(annotation, 2, act), Tool(lambda: None, name="mail", cls=5)),
+        (taking(annotation, 2, act), Tool(lambda: None, name="mail", effect="irreversible")),
         SqliteJournal(":memory:"),
     )
     with runtime_of(*tools, journal=journal).start("s") as saga:
@@ -163,7 +164,7 @@ def test_argument_is_the_same_when_it_is_sent_from_the_journal(annotation, value
 def test_default_that_does_not_fit_its_annotation_is_read_back():
     def pay(amount: Decimal, note: str = None, rate=Decimal("0.1")): ...  # noqa: RUF013
 
-    schema = Tool(pay, cls=5).schema
+    schema = Tool(pay, effect="irreversible").schema
     kwargs, plain = schema.check({"amount": Decimal(2)})
     assert schema.restore(plain) == kwargs == {"amount": Decimal(2), "note": None, "rate": Decimal("0.1")}
 
@@ -238,7 +239,7 @@ def circular():
 
 def undone_after(call, **options):
     undone = []
-    tool = Tool(call, name="t", cls=4, ref="id", undo=undone.append, retry=Retry(1), **options)
+    tool = Tool(call, name="t", effect="compensable", ref="id", undo=undone.append, retry=Retry(1), **options)
     saga = runtime_of(tool).start("s")
     result = saga.call("t")
     saga.give_up()

@@ -71,7 +71,10 @@ class Formance(Dialect[Ledger]):
         return {"access_token": "test", "token_type": "Bearer"}
 
     @operation(
-        effect="compensable", route=f"POST {_BASE}/transactions", ref="data.id", undo="offset_transfer"
+        effect="compensable",
+        route=f"POST {_BASE}/transactions",
+        ref="data.id",
+        undo=("offset_transfer", "reverse_transfer"),
     )
     def post_transfer(
         self,
@@ -116,7 +119,6 @@ class Formance(Dialect[Ledger]):
         route=f"POST {_BASE}/transactions/{{transaction}}/revert",
         status=201,
         ref="transaction",
-        undoes="post_transfer",
     )
     def reverse_transfer(
         self,

@@ -31,15 +31,15 @@ class Depot(System):
     parcels = Table()
 
     @operation(
-        cls=4, route="POST /items", status=201, ref="id", amount="amount",
-        meanwhile={"meddled": "recount", "consumed": "sell"},
+        effect="compensable", route="POST /items", status=201, ref="id", amount="amount",
+        meanwhile={"meddled": "recount", "consumed": "sell"}, undo="give_back",
     )  # fmt: skip
     def keep(self, name: str, amount: int = 100) -> Row:
         """Keep an item."""
         key = self.ids.next("item")
         return self.items.put(key, {"id": key, "name": name, "amount": amount, "status": "kept"})
 
-    @operation(cls=4, route="POST /items/{item}/back", undoes="keep", ref="item")
+    @operation(effect="compensable", route="POST /items/{item}/back", ref="item")
     def give_back(self, item: str) -> Row:
         """Give an item back, unless it has been sold."""
         row = self._found(item)
@@ -48,25 +48,30 @@ class Depot(System):
         self.items.drop(item)
         return row
 
-    @operation(cls=3, route="PUT /items/{item}/name", ref="item", restores=("items", "name"))
+    @operation(effect="reversible", route="PUT /items/{item}/name", ref="item", restores=("items", "name"))
     def rename(self, item: str, name: str) -> Row:
         """Call an item something else."""
         self._found(item)
         return self.items.patch(item, name=name)
 
-    @operation(cls=3, route="POST /batches", ref="batch", bulk="names")
+    @operation(effect="reversible", route="POST /batches", ref="batch", bulk="names")
     def keep_all(self, names: list[Any]) -> Row:
         """Keep many items; of a batch, only a call by key takes them back."""
         kept = [dict(self.keep(name))["id"] for name in names]
         return {"batch": self.ids.next("batch"), "kept": kept}
 
-    @operation(cls=1, route="GET /items/{item}")
+    @operation(effect="read", route="GET /items/{item}")
     def get(self, item: str) -> Row:
         """Read an item."""
         return self._found(item)
 
     @operation(
-        cls=5, route="POST /parcels", ref="id", keyed=False, traits=("mail",), meanwhile={"bounced": "bounce"}
+        effect="irreversible",
+        route="POST /parcels",
+        ref="id",
+        key=False,
+        traits=("mail",),
+        meanwhile={"bounced": "bounce"},
     )
     def send(self, name: str) -> Row:
         """Send a parcel; there are no keys, and no way back."""
@@ -99,7 +104,7 @@ class Office(System):
 
     notes = Table()
 
-    @operation(cls=2, ref="note")
+    @operation(effect="convergent", ref="note")
     def note(self, note: str) -> Row:
         """Write something down."""
         return self.notes.put(note, {"note": note})

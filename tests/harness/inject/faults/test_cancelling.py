@@ -53,7 +53,7 @@ def run(under: Under, keep: Keep) -> Callable[..., History]:
                 return {"id": f"item_{len(kept)}", "name": name}
 
             kept: list[str] = []
-            handle.keeping = handle.tool(keep_it, cls=3, ref="id")
+            handle.keeping = handle.tool(keep_it, effect="reversible", ref="id")
             return await body(handle)
 
         with Runner(world, CallableDriver(whole)) as runner:

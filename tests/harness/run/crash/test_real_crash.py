@@ -246,7 +246,7 @@ class Post(System):
 
     letters = Table()
 
-    @operation(cls=4, ref="id")
+    @operation(effect="compensable", ref="id")
     def send(self, *, to: str) -> dict[str, Any]:
         """Send a letter."""
         row = {"id": self.ids.next("l"), "to": to}
@@ -293,8 +293,8 @@ def test_a_new_process_wraps_its_callables_again(run: Run, *, real: bool) -> Non
         return order
 
     def once(world: Any) -> None:
-        world.tool(charge, cls=4, undo="refund", ref="order")("4921")
-        world.tool(charge, cls=4, ref="order", name="refund")("4921")
+        world.tool(charge, effect="compensable", undo="refund", ref="order")("4921")
+        world.tool(charge, effect="compensable", ref="order", name="refund")("4921")
 
     history = run(once, once, "tools.refund.1=crash-after", real=real)
     assert effects(history)[:2] == ["charge", "refund"]
@@ -312,7 +312,7 @@ def test_an_uncopyable_value_is_transferred_as_text(run: Run) -> None:
             super().__init__(f"{one}, {two}")
 
     def body(world: Any) -> None:
-        world.tool(lambda thing: f"{thing}", cls=4, ref="x", name="odd")(threading.Lock())
+        world.tool(lambda thing: f"{thing}", effect="compensable", ref="x", name="odd")(threading.Lock())
         world.direct.shop.buy(item="tea")
 
     def recover(_: Any) -> None:

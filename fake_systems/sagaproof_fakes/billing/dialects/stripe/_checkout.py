@@ -1,7 +1,7 @@
 """Stripe's hosted pages: Checkout sessions, payment links and the billing portal."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 from sagaproof import Refusal
 from sagaproof_fakes._records import Row
@@ -107,11 +107,12 @@ PORTAL: Final = Resource(
 class Checkout(Subscriptions):
     """The routes of the hosted pages. What the customer does on them is in `_browser.py`."""
 
+    extra_undos: ClassVar = {"create_checkout_session": "expire_checkout_session"}
+
     @endpoint(
         effect="reversible",
         route="POST /v1/checkout/sessions/{checkout_session}/expire",
         ref="checkout_session",
-        undoes="create_checkout_session",
     )
     def expire_checkout_session(self, *, checkout_session: str) -> Object:
         """Close a session that the customer has not completed."""

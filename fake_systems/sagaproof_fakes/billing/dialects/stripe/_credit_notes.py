@@ -1,6 +1,6 @@
 """Stripe's credit notes."""
 
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 from sagaproof import Refusal
 from sagaproof.dialects import variant
@@ -18,6 +18,8 @@ _CREATE: Final = "POST /v1/credit_notes"
 
 class CreditNotes(Invoices):
     """The routes below `/v1/credit_notes`."""
+
+    extra_undos: ClassVar = {"pay_invoice": "credit_paid_invoice"}
 
     @endpoint(effect="compensable", route=_CREATE, ref="id", amount="amount", undo="void_credit_note")
     def issue_credit_note(
@@ -72,7 +74,6 @@ class CreditNotes(Invoices):
         route=_CREATE,
         ref="invoice",
         amount="amount",
-        undoes="pay_invoice",
     )
 
     @endpoint(

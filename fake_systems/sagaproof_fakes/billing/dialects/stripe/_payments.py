@@ -71,12 +71,20 @@ class Payments(Customers, Connect):
         route=_CREATE,
         ref="id",
         amount="amount",
+        undo="refund_payment",
         meanwhile=_REFUNDABLE,
     )
-    authorize_payment = variant(create_payment_intent, effect="reversible", route=_CREATE, ref="id")
+    authorize_payment = variant(
+        create_payment_intent, effect="reversible", route=_CREATE, ref="id", undo="void_payment"
+    )
 
     @endpoint(
-        effect="compensable", route=_CONFIRM, ref="payment_intent", amount="amount", meanwhile=_REFUNDABLE
+        effect="compensable",
+        route=_CONFIRM,
+        ref="payment_intent",
+        amount="amount",
+        undo="refund_payment",
+        meanwhile=_REFUNDABLE,
     )
     def confirm_payment(
         self, *, payment_intent: str, payment_method: str | None = None, **details: Any
@@ -90,7 +98,7 @@ class Payments(Customers, Connect):
         )
 
     confirm_authorization = variant(
-        confirm_payment, effect="reversible", route=_CONFIRM, ref="payment_intent"
+        confirm_payment, effect="reversible", route=_CONFIRM, ref="payment_intent", undo="void_payment"
     )
 
     @endpoint(
@@ -98,6 +106,7 @@ class Payments(Customers, Connect):
         route="POST /v1/payment_intents/{payment_intent}/capture",
         ref="payment_intent",
         amount="amount_received",
+        undo="refund_payment",
         meanwhile=_REFUNDABLE,
     )
     def capture_payment(
@@ -113,7 +122,6 @@ class Payments(Customers, Connect):
         effect="reversible",
         route="POST /v1/payment_intents/{payment_intent}/cancel",
         ref="payment_intent",
-        undoes=_AUTHORIZING,
     )
     def void_payment(self, *, payment_intent: str, cancellation_reason: str | None = None) -> Object:
         """Cancel a payment intent that has not succeeded."""
@@ -171,7 +179,12 @@ class Payments(Customers, Connect):
     # Charges
 
     @endpoint(
-        effect="compensable", route="POST /v1/charges", ref="id", amount="amount", meanwhile=_REFUNDABLE
+        effect="compensable",
+        route="POST /v1/charges",
+        ref="id",
+        amount="amount",
+        undo="refund_payment",
+        meanwhile=_REFUNDABLE,
     )
     def create_charge(
         self,
@@ -220,7 +233,6 @@ class Payments(Customers, Connect):
         route=_REFUND,
         ref="payment_intent",
         amount="amount",
-        undoes=("charge", "confirm_payment", "capture_payment", "create_charge"),
     )
     def refund_payment(
         self,

@@ -207,15 +207,16 @@ def serves[Kind: type](*resources: Resource) -> Callable[[Kind], Kind]:
 def _operations(resource: Resource) -> Iterator[tuple[str, Callable[..., Any]]]:
     noun, verbs = resource.name, resource.verbs.split()
     one = f"{resource.path}/{{{noun}}}"
-    has_undo = "delete" in verbs or "archive" in verbs
-    effect = "reversible" if has_undo else "convergent"
-    undo: dict[str, Any] = {"effect": "reversible", "ref": noun, "undoes": f"create_{noun}"}
-    restores = (resource.table, "*") if has_undo else None
+    undos = [f"{verb}_{noun}" for verb in ("archive", "delete") if verb in verbs]
+    effect = "reversible" if undos else "convergent"
+    undo: dict[str, Any] = {"effect": "reversible", "ref": noun}
+    restores = (resource.table, "*") if undos else None
     declarations: dict[str, dict[str, Any]] = {
         "create": {
             "effect": effect,
             "route": f"POST {resource.path}",
             "ref": "url" if "id" in resource.lacks else "id",
+            "undo": undos or None,
         },
         "get": {"effect": "read", "route": f"GET {one}", "ref": noun},
         "list": {"effect": "read", "route": f"GET {resource.path}"},

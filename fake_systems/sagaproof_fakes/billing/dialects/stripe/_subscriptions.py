@@ -34,7 +34,12 @@ class Subscriptions(BillingCycle):
 
     undo_parts: ClassVar = {"create_subscription": ("revoke_subscription", "refund_subscription")}
 
-    @endpoint(effect="compensable", route="POST /v1/subscriptions", ref="id", undo="revoke_subscription")
+    @endpoint(
+        effect="compensable",
+        route="POST /v1/subscriptions",
+        ref="id",
+        undo=("revoke_subscription", "refund_subscription"),
+    )
     def create_subscription(self, *, customer: str, **details: Any) -> Object:
         """Create a subscription, and charge its first invoice unless the request defers that."""
         row = self._new_subscription(customer, self._items([], details["items"]), details)
@@ -85,7 +90,6 @@ class Subscriptions(BillingCycle):
         effect="compensable",
         route="POST /v1/refunds",
         ref="of_subscription",
-        undoes="create_subscription",
     )
 
     @endpoint(effect="read", route="GET /v1/subscriptions")

@@ -1,4 +1,6 @@
-"""Each fact of a declaration has one spelling, and its older spelling means the same."""
+"""The options of `write`, `@operation`, `world.tool` and `Tool`."""
+
+from typing import ClassVar
 
 import pytest
 
@@ -8,7 +10,7 @@ from sagaproof.errors import UsageError
 from sagaproof.saga import Tool, ToolMistake
 
 
-def till(sale, refund=None):
+def till(sale, **attributes):
     class Till(System):
         name = "till"
         sales = Table()
@@ -17,11 +19,23 @@ def till(sale, refund=None):
         def sell(self, *, order: str):
             return self.sales.put(order, {"order": order})
 
-        @operation(effect="reversible", ref="order", **(refund or {}))
+        @operation(effect="reversible", ref="order")
         def cancel(self, *, order: str):
             self.sales.drop(order)
 
-    return Till().operations()
+        @operation(effect="reversible", ref="order")
+        def void(self, *, order: str):
+            self.sales.drop(order)
+
+        @operation(effect="convergent")
+        def print_receipt(self):
+            return {}
+
+    return type("Subclass", (Till,), attributes)
+
+
+def undos_of_sale(system):
+    return {name for name, one in system().operations().items() if "sell" in one.undoes}
 
 
 def checks_violated(body, **options):
@@ -40,29 +54,52 @@ def charge(*, key):
 
 
 @pytest.mark.parametrize(
-    ("current", "older"),
-    [({"effect": "irreversible"}, {"irreversible": True}), ({"idempotent": True}, {"upsert": True})],
+    "system",
+    [till({"undo": ("cancel", "void")}), till({"undo": "cancel"}, extra_undos={"sell": "void"})],
+    ids=["undo", "extra_undos"],
 )
-def test_write(current, older):
-    assert write("POST /a", **current) == write("POST /a", **older) != write("POST /a")
+@pytest.mark.parametrize("undos", [["cancel"], ["void"], []], ids=str)
+def test_any_one_of_the_alternatives_compensates(system, undos):
+    def body(world):
+        world.direct.till.sell(order="o1")
+        try:
+            world.direct.till.print_receipt()
+        except Exception:
+            for undo in undos:
+                getattr(world.direct.till, undo)(order="o1")
+            raise
+
+    assert (not checks_violated(body, systems=[system], level="basic")) == bool(undos)
 
 
-def test_operation():
-    assert till({"undo": "cancel"}) == till({}, {"undoes": "sell"}) != till({})
-    assert till({"undo": "cancel"}, {"undoes": "sell"}) == till({"undo": "cancel"})
-    assert till({"key": False}) == till({"keyed": False}) != till({})
-    assert till({"alert": True}) == till({"escalates": True}) != till({})
+def test_subclasses_inherit_add_and_remove_alternatives():
+    class Redeclared(till({"undo": "cancel"}, extra_undos={"sell": ["void"]})):
+        @operation(effect="compensable", ref="order")
+        def sell(self, *, order: str):
+            return super().sell(order=order)
+
+    class Extended(Redeclared):
+        extra_undos: ClassVar = {"sell": "take_back"}
+
+        @operation(effect="compensable", ref="order")
+        def take_back(self, *, order: str):
+            self.sales.drop(order)
+
+    class Reduced(Extended):
+        cancel = void = None
+
+    assert undos_of_sale(Redeclared) == {"cancel", "void"}
+    assert undos_of_sale(Extended) == {"cancel", "void", "take_back"}
+    assert undos_of_sale(Reduced) == {"take_back"}
 
 
 def test_runtime_tool():
     assert Tool(charge, effect="irreversible").is_repeatable
     assert not Tool(charge, effect="irreversible", key=False).is_repeatable
-    assert not Tool(charge, effect="irreversible", keyed=False).is_repeatable
 
 
-@pytest.mark.parametrize("spelling", ["alert", "escalates"])
-def test_wrapped_alert(world, spelling):
-    world.tool(charge, effect="convergent", **{spelling: True})
+def test_wrapped_alert(world):
+    world.tool(charge, effect="convergent", alert=True)
     assert world.state.systems["tools"].operations()["charge"].escalates
 
 
@@ -124,15 +161,16 @@ def test_effect_class_of_a_write_decides_whether_it_needs_compensation(options, 
         (lambda _: write("POST /a", effect="final"), "'final'"),
         (lambda _: write("POST /a", effect="convergent", undo="POST /b"), "convergent"),
         (lambda _: write("POST /a", effect="irreversible", alert=True), "alert"),
-        (lambda _: write("POST /a", effect="reversible", irreversible=True), "irreversible="),
-        (lambda _: write("POST /a", idempotent=True, upsert=False), "upsert="),
         (lambda _: till({"undo": "cancle"}), "'cancle'.*'cancel'"),
-        (lambda _: till({"undo": ["cancel"]}), "undo="),
+        (lambda _: till({"undo": ["cancel", "viod"]}), "'viod'.*'void'"),
+        (lambda _: till({"undo": []}), "undo="),
+        (lambda _: till({"undo": charge}), "undo="),
+        (lambda _: till({}, extra_undos={"sel": "void"}), "'sel'.*'sell'"),
+        (lambda _: till({}, extra_undos={"sell": "viod"}), "'viod'.*'void'"),
+        (lambda _: till({}, extra_undos={"sell": None}), "extra_undos"),
         (lambda _: till({"key": "X-Key"}), "'X-Key'"),
-        (lambda _: till({"key": True, "keyed": False}), "keyed="),
         (lambda world: world.tool(charge, effect="irreversible", key="token"), "'token'"),
         (lambda _: Tool(charge, effect="irreversible", key="token"), "'token'"),
-        (lambda _: Tool(charge, effect="irreversible", key=True, keyed=False), "keyed="),
     ],
 )
 def test_invalid_declaration(world, declare, named):

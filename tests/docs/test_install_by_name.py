@@ -1,4 +1,4 @@
-"""Pages use one spelling for each fact, and nothing tells a user to install sagaproof from an index."""
+"""Nothing tells a user to install sagaproof from an index."""
 
 import re
 from pathlib import Path
@@ -9,24 +9,11 @@ REPO = Path(__file__).parents[2]
 ROOTS = ("docs", "harness", "fake_systems", "scenarios")
 PAGES = [*REPO.glob("*.md"), *(path for root in ROOTS for path in (REPO / root).rglob("*.md"))]
 SOURCES = [path for root in ROOTS for path in (REPO / root).rglob("*.py")]
-VERSIONS = REPO / "docs" / "reference" / "versions.md"
 
-OLDER = re.compile(
-    r"\b(?:irreversible|cls|undoes|keyed|escalates|upsert)=|`(?:undoes|keyed|escalates|upsert)`"
-)
 BY_NAME = re.compile(
     r"""(?<![\w./])sagaproof\[|\b(?:pip[3x]?|uv|poetry|pdm|conda) (?:install|add)\s+(?:-\S+\s+)*["']?"""
     r"sagaproof(?![\w/-]| ?@)"
 )
-
-
-def test_older_spellings_occur_only_in_their_table():
-    texts = {path: path.read_text("utf-8") for path in (*PAGES, *(REPO / "docs").rglob("*.py"))}
-    table = re.search(r"## Older spellings\n[^|]*((?:\|.*\n)+)", texts[VERSIONS])[1]
-    texts[VERSIONS] = texts[VERSIONS].replace(table, "")
-
-    assert len(set(OLDER.findall(table))) == 6
-    assert {str(path): OLDER.findall(text) for path, text in texts.items() if OLDER.search(text)} == {}
 
 
 def test_nothing_installs_sagaproof_by_name():
