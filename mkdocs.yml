@@ -64,8 +64,7 @@ nav:
       - Test a function's rollback: guides/first-test.md
       - Tutorial: tutorial.md
       - Test an agent: guides/agents.md
-      - Audit a test suite: guides/audit.md
-      - Keep a problem as a test: guides/existing-tests.md
+      - Explore an existing test: guides/existing-tests.md
       - Concepts: concepts.md
   - Guides:
       - Levels: guides/levels.md

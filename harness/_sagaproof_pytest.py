@@ -30,7 +30,6 @@ _SETTINGS_BYTES_MAX = 16 * 1024 * 1024
 _MACHINES = "sagaproof._api.machine_results"
 """The module that collects the results of machines. It is loaded with `AgentMachine`."""
 
-_AUDIT = "sagaproof-audit"
 
 _SYSMON_SINCE = (3, 14)
 """From this version on, the default core of coverage.py cannot tell under which plan a line ran."""
@@ -99,20 +98,6 @@ def pytest_configure(config: pytest.Config) -> None:
 
         register()
     config.pluginmanager.register(_ReportListener(config), "sagaproof-listener")
-    if config.getoption("saga_scan"):
-        from sagaproof._plugin.scan import Scan
-
-        config.pluginmanager.register(Scan(config), "sagaproof-scan")
-    if config.getoption("saga_audit") or config.getoption("saga_plan") is not None:
-        from sagaproof._audit.plugin import Audit
-
-        config.pluginmanager.register(Audit(config), _AUDIT)
-        if config.getoption("saga_plan") is None:
-            from sagaproof._inference.failure_evidence import FailureEvidence
-
-            config.pluginmanager.register(FailureEvidence(config), "sagaproof-evidence")
-    if config.getoption("sagaproof_init_step", None) in {"record", "record-again"}:
-        _recall_evidence(config)
     if _has_options(config) or _is_xdist_controller(config):
         _session(config)
 
@@ -131,12 +116,7 @@ def pytest_pycollect_makeitem(collector: pytest.Collector, obj: object) -> None:
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Read the options and, for a replay, deselect the tests that the plan does not fit."""
-    is_ordinary = len(items) == 1 and not _needs_session(items[0]) and not _has_machines(items)
-    audit = config.pluginmanager.get_plugin(_AUDIT)
-    if audit is not None and is_ordinary and config.getoption("saga_plan") is not None:
-        _recall_evidence(config)
-        audit.replay_in(items[0])  # the plan is one of the audit
-    elif _has_options(config) or any(map(_needs_session, items)) or _has_machines(items):
+    if _has_options(config) or any(map(_needs_session, items)) or _has_machines(items):
         _session(config).select(items)
 
 
@@ -186,15 +166,9 @@ def world(request: pytest.FixtureRequest) -> Iterator[WorldHandle | None]:
         yield handle
 
 
-def _recall_evidence(config: pytest.Config) -> None:
-    from sagaproof._inference.failure_evidence import recall_evidence
-
-    recall_evidence(config)
-
-
 def _has_options(config: pytest.Config) -> bool:
     options = vars(config.option).items()
-    return any(value for name, value in options if name.startswith("saga_") and name != "saga_scan")
+    return any(value for name, value in options if name.startswith("saga_"))
 
 
 def _measures_coverage(config: pytest.Config, args: list[str]) -> bool:

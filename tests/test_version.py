@@ -1,4 +1,4 @@
-"""`__version__` comes from the package metadata. `downstream/test_audit.py` checks installed copies."""
+"""`__version__` comes from the metadata. `downstream/test_installation.py` checks installed copies."""
 
 from importlib import metadata
 

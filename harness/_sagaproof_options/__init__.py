@@ -296,7 +296,6 @@ SESSION_OPTIONS: Final = (
     Option("allow_hosts", _Names, "", "Globs of real hosts that may be reached.", (PYPROJECT,), ()),
     # Replays.
     Option("plan", str, "PLAN", "Replay one plan, such as mail.send.1=503.", (PYTEST,)),
-    Option("action", str, "NAME", "Replay in this action of an audited test, as printed.", (PYTEST,)),
     Option("script", str, "NAME", "Run only this script of an agent.", (PYTEST, REPLAY)),
     Option(
         "beside",
@@ -337,10 +336,8 @@ SESSION_OPTIONS: Final = (
     ),
     Option("baseline", Path, "FILE", "Accept the known problems in FILE until they expire.", _GATE),
     Option("write_baseline", Path, "FILE", "Write the problems to FILE as a baseline.", (PYTEST, RUN)),
-    # Other modes of the plugin.
+    # Kept tests.
     Option("keep", Path, "FILE", "Append a test to FILE for each finding of an AgentMachine.", (PYTEST,)),
-    Option("audit", bool, "", "Run the tests, then inject faults into their external writes.", (PYTEST,)),
-    Option("scan", bool, "", "List the tests that make several external writes.", (PYTEST,)),
 )
 """The options that apply to a whole invocation and do not reach `Settings`."""
 

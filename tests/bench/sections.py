@@ -8,7 +8,7 @@ from importlib import import_module
 
 TABLES = {
     "detection": ("levels", "strategies", "controls"),
-    "overhead": ("floor", "rest-fake", "existing-tests", "audit", "machine", "start", "plugin", "runtime"),
+    "overhead": ("floor", "rest-fake", "existing-tests", "machine", "start", "plugin", "runtime"),
     "growth": ("growth",),
     "peers": ("peers",),
     "kills": ("kills",),

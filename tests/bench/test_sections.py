@@ -5,7 +5,6 @@ import sys
 
 import pytest
 from tests.bench import existing_tests, page
-from tests.bench.audit import Suite
 from tests.bench.provenance import REPO
 from tests.bench.sections import TABLES, module_of
 from tests.stdlib_patches import patch_for_sagaproof
@@ -76,12 +75,6 @@ def test_every_kind_of_existing_test_is_timed_both_ways():
     assert all(costs["plain"] > 0 and costs["explored"] > 0 for costs in figures.values())
 
 
-def test_the_audit_explores_every_call_site_of_a_suite_in_several_files():
-    _, (row,) = measured("audit", suites=[Suite(tests=51, functions=6)], rounds=1)
-
-    assert row.startswith("An audit of 51 tests with 18 call sites")
-
-
 def test_the_machine_fails_the_first_draft_and_passes_the_correct_agent():
     figures, _ = measured("machine", seeds=1, max_examples=3)
 
@@ -125,7 +118,7 @@ def test_only_one_session_of_a_pair_has_the_plugin(monkeypatch):
     patch_for_sagaproof(monkeypatch, plugin.subprocess, "run", with_help)
     measured("plugin", pairs=2)
 
-    assert [b"--saga-audit" in output for output in outputs[1:]] == [True, False, False, True]
+    assert [b"--saga-plan" in output for output in outputs[1:]] == [True, False, False, True]
 
 
 def test_each_timed_call_goes_through_the_runtime_and_succeeds():

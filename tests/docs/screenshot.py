@@ -1,6 +1,6 @@
 """Take the pictures of the HTML report: `./dev exec python tests/docs/screenshot.py`.
 
-They show the first audit of the manual and the coverage grid of the README's machine, with its legend.
+They show the report of the manual's checkout and the coverage grid of the README's machine, with its legend.
 Chromium is needed; `./dev tools` installs it.
 """
 
@@ -17,22 +17,22 @@ REPO = Path(__file__).parents[2]
 WIDTH = 1300
 
 
-def write_report(folder: Path, page: str, files: list[str], *flags: str) -> Path:
+def write_report(folder: Path, page: str, files: list[str]) -> Path:
     """Run the first version of some files of a page in `folder`, and return the path of the HTML report."""
     folder.mkdir()
     text = (REPO / page).read_text(encoding="utf-8")
     for name in files:
         source = re.search(rf"^```python\n(# {name}\n.*?)^```$", text, re.DOTALL | re.MULTILINE)[1]
         (folder / name).write_text(source, encoding="utf-8")
-    command = [sys.executable, "-m", "pytest", *flags, "--saga-report=report", "--saga-stable"]
-    subprocess.run(command, cwd=folder, stdout=subprocess.DEVNULL, check=False)  # an audit has findings
+    command = [sys.executable, "-m", "pytest", "--saga-report=report", "--saga-stable"]
+    subprocess.run(command, cwd=folder, stdout=subprocess.DEVNULL, check=False)  # the checkout has a problem
     return folder / "report" / "report.html"
 
 
-def shoot_audit(page: Page, folder: Path) -> None:
+def shoot_report(page: Page, folder: Path) -> None:
     """Show the page from its top to the end of the first problem's run."""
     files = ["checkout.py", "test_checkout.py"]
-    page.goto(write_report(folder, "docs/guides/audit.md", files, "--saga-audit").as_uri())
+    page.goto(write_report(folder, "docs/guides/existing-tests.md", files).as_uri())
     run = page.locator(".problem table").first.bounding_box()
     clip = {"x": 0, "y": 0, "width": WIDTH, "height": run["y"] + run["height"] + 6}
     page.screenshot(path=REPO / "docs/report.png", full_page=True, clip=clip)
@@ -54,7 +54,7 @@ def main() -> None:
         flags = ["--disable-background-networking", "--disable-lcd-text"]  # grey edges compress better
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=flags)
         viewport = {"width": WIDTH, "height": 900}
-        shoot_audit(browser.new_page(viewport=viewport), Path(folder, "audit"))
+        shoot_report(browser.new_page(viewport=viewport), Path(folder, "report"))
         shoot_grid(browser.new_page(viewport=viewport, device_scale_factor=1.5), Path(folder, "grid"))
         browser.close()
 

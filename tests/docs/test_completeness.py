@@ -10,7 +10,6 @@ import pytest
 from _sagaproof_options import OPTIONS, PYPROJECT, PYTEST, options_for
 from sagaproof import Claim, machine, observed, saga, stores, write
 from sagaproof._api.registry import systems
-from sagaproof._checks.rules.catalogue import RULES
 from sagaproof._cli.listing import invariant_data
 from sagaproof._machine.rules import AgentRules
 from sagaproof._model.fault_table import FAULTS
@@ -45,12 +44,6 @@ def test_concepts_explain_every_term(page):
 def test_every_outcome_is_explained(page):
     text = section(page("docs/concepts.md"), "Reported outcomes")
     assert [claim for claim in Claim if f'`"{claim}"`' not in text] == []
-
-
-def test_the_audit_guide_names_the_problem_of_each_rule(page):
-    text = section(page("docs/guides/audit.md"), "What the audit reports")
-    named = re.findall(r"^\| `([\w-]+)` \|", text, re.MULTILINE)
-    assert set(named) == {rule.mistake for rule in RULES.values()}
 
 
 def test_options_page_lists_the_whole_table(page):

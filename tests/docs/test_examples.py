@@ -27,8 +27,7 @@ def last_version(page, name):
     "name",
     [
         "README",
-        pytest.param("guides/audit", marks=integration),
-        pytest.param("guides/existing-tests", marks=integration),
+        "guides/existing-tests",
         "guides/first-test",
         "guides/levels",
         "guides/ci",
@@ -51,9 +50,6 @@ def test_transcripts_and_their_run_counts(page, walk, name):
         pytest.importorskip("sagaproof._drivers.engines.dbos.process")
         pytest.importorskip("sagaproof._drivers.engines.temporal.hosted")
         pytest.importorskip("temporalio.testing")
-    if name == "guides/existing-tests":
-        for file in ("checkout.py", "test_checkout.py"):
-            walk.write(last_version(page("docs/guides/audit.md"), file))
     walk.take(page(f"docs/{name}.md"))
     assert walk.transcript
     require_kept(f"docs/{name}", "\n".join(walk.transcript))

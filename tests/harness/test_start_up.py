@@ -39,7 +39,6 @@ assert explored(BUGS["new-key-each-try"].saga, Settings(level="basic", fail_fast
     [
         pytest.param(CAMPAIGN, {*OPTIONAL, *OF_OTHER_FEATURES, "pydantic", "pydantic_core"}, id="campaign"),
         pytest.param("import sagaproof._plugin.session", OPTIONAL, id="plugin"),
-        pytest.param("import sagaproof._audit.plugin", OPTIONAL, id="audit"),
     ],
 )
 def test_unused_libraries_are_not_imported(code, unwanted, pytestconfig):

@@ -69,12 +69,6 @@ _EXPLORED_TOTALS = (
     r"(?:, (?P<known>\d+) with known problems)?(?:, (?P<with_problems>\d+) with problems)?"
     r"(?:, (?P<incomplete>\d+) incomplete)?; (?P<runs>\d+) runs?, (?P<problems>\d+) problems?"
 )
-_AUDIT_TOTALS = (
-    r"^(?P<problems>\d+) problems?(?:, of which (?P<guessed>\d+) rests? on a guess)?"
-    r"(?:; (?P<known>\d+) more in the baseline)?(?:; (?P<warnings>\d+) warnings?)?"
-    r"(?:; (?P<leftovers>\d+) failures? leaves? writes behind)?\n"
-    r"(?P<sites>\d+) call sites? explored in (?P<runs>\d+) runs?, (?P<unexplored>\d+) not explored$"
-)
 _REPLAY_RESULT = r"(?:no|(?P<problems>\d+)) problems?(?: from (?P<findings>\d+) findings?)? in the replay of "
 _ALL_PLANS_PASSED = r"  no problems in \d+ runs \(all \d+ plans with up to (?P<faults>\d+) faults?: "
 
@@ -97,10 +91,6 @@ class Ran:
     @property
     def errors(self) -> str:
         return self.result.stderr.str()
-
-    @property
-    def audit_runs(self) -> int:
-        return self._numbers(_AUDIT_TOTALS)["runs"]
 
     def came_to(self, returncode: int | None = None, **outcomes: int) -> Self:
         """The numbers of passed, failed, ... tests, those of none left out; none where no test was run."""
@@ -149,10 +139,6 @@ class Ran:
     def explored(self, **expected: int) -> Self:
         """Compare numbers in the totals of explored tests."""
         return self._has_numbers(_EXPLORED_TOTALS, expected)
-
-    def audited(self, **expected: int) -> Self:
-        """Compare numbers in the totals of an audit."""
-        return self._has_numbers(_AUDIT_TOTALS, expected)
 
     def replayed(self, plan: str, **expected: int) -> Self:
         """Compare numbers in the result of replaying `plan`."""
@@ -242,7 +228,6 @@ def example(
 ) -> Callable[[Mapping[str, str]], Example]:
     for name in ("CI", "BUILD_NUMBER", "GITHUB_STEP_SUMMARY", "PYTEST_ADDOPTS", "SAGAPROOF_CHECK"):
         monkeypatch.delenv(name, raising=False)
-    monkeypatch.setenv("XDG_CACHE_HOME", str(pytester.path.parent / "cache"))
     monkeypatch.setenv("COLUMNS", "120")
     # Loading all plugins that are installed would take most of the time of most of these tests.
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")

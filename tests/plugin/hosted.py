@@ -37,10 +37,6 @@ SHOP = observed("mock:shop", writes=[write("update_order")], reads=["get_cart"])
 def test_order():
     app.order(mock.Mock())
 """,
-    "audit": """
-def test_order():
-    app.order(mock.Mock())
-""",
     "machine": """
 import httpx
 
@@ -83,5 +79,4 @@ def files_of(entry_point, around, conftest=""):
 def hosted(example, entry_point, around, conftest=""):
     """Return a function that runs pytest on a correct saga, inside the `around(work)` of this source."""
     files = files_of(entry_point, around, conftest)
-    flags = ["--saga-audit"] if entry_point == "audit" else []
-    return partial(example(files).run, "--saga-report=out", *flags)
+    return partial(example(files).run, "--saga-report=out")

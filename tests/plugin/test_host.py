@@ -187,7 +187,7 @@ def around(work):
 """
 
 
-@pytest.mark.parametrize("entry_point", ["world", "saga", "audit"])
+@pytest.mark.parametrize("entry_point", ["world", "saga"])
 def test_a_finalizer_in_some_runs_changes_no_result(example, entry_point):
     def result(has_finalizer):
         ran = hosted(example, entry_point, FINALIZED.format(has_finalizer=has_finalizer))()

@@ -87,30 +87,3 @@ def test_a_small_value_is_left_alone():
 
 def test_a_text_is_not_cut_inside_a_url():
     assert "MadeUp" not in cut_text("see https://bob:MadeUpPassword@a.test", 25)
-
-
-AUDITED = """
-import app
-
-
-def test_save(respx_mock):
-    respx_mock.post("https://files.test/files").respond(201, json={response})
-    app.save({request})
-"""
-
-
-@pytest.mark.integration
-@pytest.mark.parametrize("place", ["request", "response"])
-def test_the_audit_names_a_huge_body_as_a_gap_although_the_code_catches_everything(pytester, place):
-    pytester.makeini("[pytest]\npythonpath = .")
-    pytester.makepyfile(
-        app="import contextlib, httpx\n"
-        "def save(body):\n"
-        "    with contextlib.suppress(Exception):\n"
-        "        httpx.post('https://files.test/files', json=body)\n",
-        test_it=AUDITED.format(**{"request": "[]", "response": "[]", place: "[0] * 600_000"}),
-    )
-
-    ran = pytester.runpytest_subprocess("-p", "no:asyncio", "--saga-audit")
-
-    ran.stdout.fnmatch_lines([f"gap: test_it.py::test_save: the {place} *500,000 values*", "*1 not explored"])

@@ -1,9 +1,7 @@
 """Imitations of Windows and macOS: missing POSIX facilities, backslashes, and forks that are not safe."""
 
 import logging
-import ntpath
 import os
-import posixpath
 import subprocess
 import sys
 import threading
@@ -23,7 +21,7 @@ from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.plan import Plan
 from sagaproof._model.script import OPAQUE
 from sagaproof._run.runner import Runner
-from sagaproof._sandbox import containment, cpu_time
+from sagaproof._sandbox import cpu_time
 from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._sandbox.idle_threads import is_idle
 from sagaproof._sandbox.interrupts import SagaStopped
@@ -139,21 +137,6 @@ def test_a_logging_front_end_is_recognised_by_its_windows_path(library, kept):
     with Runner(WorldHandle({}), CallableDriver(body)) as runner:
         runner.watch_logs(keep_errors=True)
         assert len(runner.run(OPAQUE, Plan.parse("")).logs) == kept
-
-
-@pytest.mark.parametrize(
-    ("paths", "word", "steady"),
-    [
-        (ntpath, r"--out=C:\Temp\a.pdf", "--out="),
-        (ntpath, r"C:\project\a.pdf", r"C:\project\a.pdf"),
-        (posixpath, "h:/Temp/a.pdf", "h:/Temp/a.pdf"),
-    ],
-)
-def test_a_command_may_differ_in_temporary_windows_paths(monkeypatch, paths, word, steady):
-    guard = SimpleNamespace(_files=SimpleNamespace(is_users=lambda path: "Temp" not in str(path)))
-    monkeypatch.setattr(containment, "os", SimpleNamespace(path=paths))
-
-    assert containment.Containment._steady(guard, word) == steady
 
 
 @pytest.fixture

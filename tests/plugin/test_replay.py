@@ -98,10 +98,10 @@ def test_a_plan_without_an_explored_test_ends_the_session(example: Any) -> None:
     ran.came_to(4).reports_error("'shop.place.2=lost'")
 
 
-def test_a_plan_that_the_audit_cannot_replay_in_an_ordinary_test_is_a_usage_error(example: Any) -> None:
+def test_a_plan_for_an_ordinary_test_is_a_usage_error(example: Any) -> None:
     ran = example({"test_it": TESTS}).run("test_it.py::test_plain", "--saga-plan=shop.place.2=lost")
 
-    ran.came_to(4, passed=1).prints_line("'shop.place.2=lost'")
+    ran.came_to(4).reports_error("'shop.place.2=lost'")
 
 
 def test_a_replay_with_a_finding_shows_the_output_of_a_test_with_fixtures(example: Any) -> None:

@@ -102,28 +102,7 @@ def test_an_unknown_fixture_is_an_error(example):
     ran.reports_error("'store'", "shop", varying="Its fixtures are .*")
 
 
-def test_the_audit_has_no_hint(example):
-    plain = """
-        import httpx, respx
-
-        def buy():
-            httpx.post("https://shop.test/charges", timeout=5).raise_for_status()
-            try:
-                httpx.post("https://shop.test/parcels", timeout=5).raise_for_status()
-            except httpx.HTTPError:
-                httpx.delete("https://shop.test/charges/ch_1", timeout=5)
-                raise
-
-        @respx.mock(assert_all_called=False)
-        def test_buy(respx_mock):
-            respx_mock.route(host="shop.test").respond(200, json={"id": "ch_1"})
-            buy()
-    """
-
-    example({"test_buy": plain}).run("--saga-audit").says("1 passed").does_not_say(HINT)
-
-
-COMPARED = """
+PARTIAL_REFUND = """
 import json
 
 import httpx, pytest, respx
@@ -160,11 +139,13 @@ WRITES = [
 ]
 SHOP = observed("https://shop.test", writes=WRITES)
 
-@explore(saga=buy, systems=[SHOP], compare_runs=True, state=lambda till: till)
+@explore(saga=buy, systems=[SHOP], state=lambda till: till)
 def test_buy(till):
     buy()
 """
 
 
-def test_the_rules_of_the_audit_do_not_overrule_the_state(example):
-    example({"test_buy": COMPARED}).run().says('till["cents"] is 1485, not 0', "[incomplete-compensation]")
+def test_the_state_shows_that_a_refund_is_too_small(example):
+    ran = example({"test_buy": PARTIAL_REFUND}).run()
+
+    ran.says('till["cents"] is 1485, not 0', "[incomplete-compensation]")

@@ -1,7 +1,6 @@
 """Credentials that no field name gives away appear in no output. All of them are made up."""
 
 import json
-import sys
 
 import pytest
 
@@ -69,10 +68,6 @@ users = mock.Mock(spec=app.UsersClient)
 options = {"saga": app.job, "families": ["rejection"], "faults": 1, "level": "standard"}
 
 
-def test_plain():
-    run()
-
-
 @explore(systems=declared("/{bot}/sendMessage", "/services/{a}/{b}/{c}", "/api/webhooks/{a}/{b}"), **options)
 def test_parameters():
     run()
@@ -110,10 +105,9 @@ def outputs(pytester, ran):
 
 @pytest.mark.integration
 @pytest.mark.parametrize("verbosity", ["-q", "-vv"])
-@pytest.mark.parametrize("test", ["plain", "parameters", "literals"])
+@pytest.mark.parametrize("test", ["parameters", "literals"])
 def test_no_output_has_a_credential_and_ids_stay(pytester, run, test, verbosity):
-    audit = ["--saga-audit"] if test == "plain" else []
-    ran = run(f"tests/test_app.py::test_{test}", verbosity, *audit, *(f"--saga-{form}" for form in FORMS))
+    ran = run(f"tests/test_app.py::test_{test}", verbosity, *(f"--saga-{form}" for form in FORMS))
 
     texts = outputs(pytester, ran)
     assert leaks(texts) == []
@@ -129,19 +123,6 @@ def test_the_error_for_an_undeclared_write_has_no_credential(pytester, run):
 
     assert "/services/T0000001/B0000001/<redacted>" in ran.stdout.str()
     assert leaks(outputs(pytester, ran)) == []
-
-
-@pytest.mark.integration
-@pytest.mark.usefixtures("run")
-def test_init_writes_no_credential(pytester):
-    before = set(pytester.path.rglob("*.py"))
-    ran = pytester.run(
-        sys.executable, "-m", "sagaproof", "init", "--from-test", "tests/test_app.py::test_plain"
-    )
-
-    (written,) = set(pytester.path.rglob("*.py")) - before
-    assert "sendMessage" in written.read_text()
-    assert leaks({"file": written.read_text(), "console": ran.stdout.str() + ran.stderr.str()}) == []
 
 
 @pytest.mark.integration

@@ -187,10 +187,6 @@ def _direct_call(
     """Return how to call a test with `saga=` outside pytest, or None for any other test."""
     if exploration.saga is None:
         return None
-    if exploration.compare_runs:
-        raise UsageError(
-            "compare_runs= needs pytest", where=exploration.name, advice="Run the test with pytest."
-        )
     takes_world = "world" in signature_of(exploration.body).parameters
     return DirectCall({**arguments, "world": world} if takes_world else arguments)
 

@@ -43,7 +43,6 @@ def explore[**P](
     redeliver: bool | Callable[..., Any] = False,
     saga_call: int | None = None,
     no_leftovers: Mapping[str, Sequence[str]] | None = None,
-    compare_runs: bool = False,
     state: Callable[..., object] | None = None,
     **options: Unpack[ExploreOptions],
 ) -> Callable[[Callable[P, object]], Callable[P, None]]: ...
@@ -71,7 +70,6 @@ def explore(
     redeliver: bool | Callable[..., Any] = False,
     saga_call: int | None = None,
     no_leftovers: Mapping[str, Sequence[str]] | None = None,
-    compare_runs: bool = False,
     state: Callable[..., object] | None = None,
     **options: Unpack[ExploreOptions],
 ) -> Any:
@@ -131,8 +129,6 @@ def explore(
         no_leftovers: The writes that must not stay after a failure, by its plan:
             `{"mail.send.1=422": ["billing.create_invoice"]}`. These plans are run at every level, and neither
             an exception nor a log record excuses such a write.
-        compare_runs: Whether to apply the rules of the audit too, as a test from `init --from-test` does. At
-            level basic, they decide whether a saga may return after a failure. It needs pytest and `saga`.
         state: Returns the data that a failed saga has to leave as it found it, apart from what it reports:
             `lambda shop: shop.stock`. Its parameters name fixtures of the test, or `world`. What it shows
             outranks what the requests to a mock suggest.

@@ -76,11 +76,9 @@ class Exploration:
     redeliver: bool | Callable[..., Any] = False
     saga_call: int | None = None
     no_leftovers: Mapping[str, Sequence[str]] = field(default_factory=dict)
-    compare_runs: bool = False
     state: Callable[..., object] | None = None
 
     def __post_init__(self) -> None:
-        self._check_comparison()
         self._check_saga_call()
         self._check_redelivery()
         self._check_state()
@@ -113,17 +111,6 @@ class Exploration:
         self.settings()  # validates the options
         RetryBudgets(self.attempts)
         NoLeftovers(self.no_leftovers)
-
-    def _check_comparison(self) -> None:
-        if self.compare_runs is False:
-            return
-        if self.compare_runs is not True:
-            problem, advice = f"compare_runs={self.compare_runs!r} is not valid", "Pass True or False."
-        elif self.saga is None or isinstance(self.saga, WorkflowClass):
-            problem, advice = "compare_runs= needs a function, a task or a route as saga=", "Remove it."
-        else:
-            return
-        raise UsageError(problem, where=self.name, advice=advice)
 
     def _check_state(self) -> None:
         if self.state is None:

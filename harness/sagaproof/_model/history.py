@@ -73,7 +73,7 @@ class History:
     """
 
     is_aborted = False
-    """Whether the run proves nothing: a machine's request is not modelled, or an audit has stopped it."""
+    """Whether the run proves nothing: a machine's request is not modelled, or a read was skipped."""
 
     is_part = False
     """Whether it is cut out of a larger run, in which other work may have drawn ids from a database."""

@@ -39,9 +39,6 @@ class PytestOptions:
             Plan.parse(self.selection.plan)
         elif self.selection.beside is not None:
             raise UsageError("--saga-beside requires a plan to replay", advice="Add --saga-plan.")
-        elif "action" in given:
-            raise UsageError("--saga-action requires a plan to replay", advice="Add --saga-plan.")
-        self.action: str = given.get("action", "")
         self.stable = "stable" in given
         self.report = self._path("report")
         # A replayed plan covers almost nothing, so gates do not apply to it.

@@ -3,7 +3,6 @@
 import inspect
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -27,7 +26,6 @@ from sagaproof._api.pytest_compat import (
 )
 from sagaproof._api.report_outputs import Publisher
 from sagaproof._api.subjects import subject_of_test, systems_of_test
-from sagaproof._drivers.celery_task import CeleryTask
 from sagaproof._inject.gate import Gate
 from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.mocks.patches import watching_patches
@@ -107,7 +105,6 @@ class PytestSession:
         self._summaries: dict[str, CampaignSummary] = {}
         self._machines: dict[str, MachineSummary] = {}
         self._replayed_in = 0
-        self._has_audited = False
         # What a Mock stands for is known only when it is patched in, which a fixture may do early.
         stack = ExitStack()
         stack.enter_context(watching_patches())
@@ -268,7 +265,7 @@ class PytestSession:
         self._conclude(item, campaign)
 
     def _campaign(self, item: pytest.Function, exploration: Exploration, runs: ItemRuns | None) -> Campaign:
-        settings, comparison = Settings(), None
+        settings = Settings()
         try:
             options = self.options
             settings = options.settings_for(exploration)
@@ -291,14 +288,6 @@ class PytestSession:
             subject = subject_of_test(
                 exploration, item.nodeid, arguments, world, options.project, body=body, runs=runs
             )
-            if exploration.compare_runs and runs is not None and settings.faults:
-                from sagaproof._plugin.compared_test import compare  # noqa: PLC0415  # few tests need it
-
-                comparison = compare(
-                    item, exploration, runs, subject.systems, settings=settings, plan=self._plan
-                )
-                is_task = isinstance(exploration.saga, CeleryTask)
-                subject = replace(subject, ruled=comparison.ruled(is_task=is_task))
         except SagaproofError as error:
             return failed_campaign(item.nodeid, settings, error)
         self._running = world
@@ -318,9 +307,6 @@ class PytestSession:
         finally:
             self._running = None
             world.close()
-        if comparison is not None:
-            comparison.add_to(campaign)
-            Collector(campaign).add(*comparison.notices())
         Collector(campaign).note(*fixture_warnings(exploration, item.fixturenames))
         Collector(campaign).note(*state_hints(item, exploration, subject.systems, campaign))
         Collector(campaign).add(*skipped_checks(exploration.skip_checks))
@@ -342,11 +328,6 @@ class PytestSession:
             item.session.shouldstop = "interrupted while exploring"
         if part.exit_code:
             raise CampaignFailed(self._failure_text(part), campaign)
-
-    def record_audited(self, name: str, whole: str) -> None:
-        """Record a test that the audit has explored. `whole` is its report as JSON, if that is needed."""
-        self._has_audited = True
-        self.session_report.record(name, whole)
 
     def report_of(self, campaign: Campaign) -> Report:
         """Return the report of a campaign, with the problems of the baseline marked as known."""
@@ -483,8 +464,7 @@ class PytestSession:
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
         if self._is_worker or self._config.getoption("collectonly"):
             return
-        was_replayed = bool(self._summaries) or self._has_audited
-        if self._plan is not None and not was_replayed and session.exitstatus in COMPLETED:
+        if self._plan is not None and not self._summaries and session.exitstatus in COMPLETED:
             self._add_final_line(session, f"harness error: {self._plan!r} was replayed in no test")
         try:
             for line, fails in self.session_report.finish(verbose=self._config.option.verbose > 0):

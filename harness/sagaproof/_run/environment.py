@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol, Self
 
 from sagaproof._drivers.journal import Journals
-from sagaproof._inject.gate import Gate
 from sagaproof._intercept.databases.session import Databases
 from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.failures.class_choices import CLASS_CHOICES
@@ -27,7 +26,6 @@ from sagaproof._run.error_log import ErrorLog
 from sagaproof._run.unintercepted_writes import traffic_gap
 from sagaproof._sandbox.active_run import OnIdle, run_of_thread
 from sagaproof._sandbox.background_tasks import BackgroundTasks
-from sagaproof._sandbox.containment import active_containment
 from sagaproof._sandbox.ctrl_c import CtrlC
 from sagaproof._sandbox.finalizers import is_finalizing
 from sagaproof._sandbox.leftover_threads import ThreadsOfRun
@@ -39,9 +37,6 @@ from sagaproof._sandbox.virtual_time import SECONDS_MAX, VirtualTime
 from sagaproof._sandbox.watchdog import RealWait, Watchdog
 from sagaproof._world.system import dialect_of
 from sagaproof.errors import LeakError
-
-STOPPED_RUNS = "stopped runs"
-"""The name of the gap for the runs that an audit has stopped."""
 
 _NOTES_MAX = 20
 
@@ -202,26 +197,6 @@ class Environment:
         elapsed = clock.elapsed
         gate.end_set_up()
         clock.elapsed = elapsed  # the process goes on, so its clocks must not go back
-
-    @contextmanager
-    def contained(self, gate: Gate) -> Iterator[list[str]]:
-        """Enclose the saga of a run. Yield a list that gets what an audit has kept it from doing."""
-        refused: list[str] = []
-        containment = active_containment() if gate.plan else None
-        if containment is None:
-            yield refused
-            return
-
-        def stop(attempt: str) -> None:
-            refused.append(attempt)
-            gate.close(f"tried to {attempt}")  # in case the saga catches the exception
-            self.note(f"a run was stopped and not judged, because it tried to {attempt}", STOPPED_RUNS)
-
-        try:
-            with containment.faulted_saga(stop):
-                yield refused
-        finally:
-            containment.keep_guarding(self.threads_left)
 
     def is_in_saga(self) -> bool:
         """Return whether the calling thread works for the saga of a run, and not for its set-up."""

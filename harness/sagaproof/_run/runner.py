@@ -475,7 +475,7 @@ class Runner:
         with env.dispatcher.observing(strict=strict, entry=entry), (kills and self._real) or nullcontext():
             if script.name in self._serial:
                 gate.disable_faults()  # until the set-up is over
-            with env.databases.watching(), env.contained(gate) as refused:
+            with env.databases.watching():
                 supervisor.run()
             read_state_at_rest()
             plan = gate.plan  # that of a live run has grown
@@ -497,7 +497,7 @@ class Runner:
             raise state.error
         world.require_undos()
         missed = [injection for injection, hits in gate.injected.items() if not hits]
-        if missed and not refused:
+        if missed:
             raise _not_injected(plan, missed, script, world)
         logs, remarks = env.error_log.take()
         history = History(
@@ -514,7 +514,7 @@ class Runner:
             timed=state.clock.timed,
             logs=logs,
         )
-        history.is_aborted, history.remarks = bool(refused), remarks
+        history.remarks = remarks
         history.returned = self._returned(history)
         if history.is_interleaved:
             self._serial.setdefault(script.name, ())

@@ -48,7 +48,7 @@ class Evaluator:
         on_error: Callable[[str, RunName | None], None] | None = None,
     ) -> None:
         self._settings = settings
-        self.judge = Judge(subject.checks, settings, subject.sometimes, on_error, subject.ruled)
+        self.judge = Judge(subject.checks, settings, subject.sometimes, on_error)
         self.facts = FactAccumulator()
         self.coverage = Coverage()
         self.candidates = Candidates(

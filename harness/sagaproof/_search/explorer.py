@@ -514,8 +514,8 @@ def _suggest(campaign: Campaign, declarations: str) -> None:
 
 
 def _may_lack_declarations(subject: Subject, campaign: Campaign) -> bool:
-    """Return whether a test with `saga=` has not passed. Under the audit's rules, it has recorded ones."""
-    if subject.host is None or not subject.host.is_strict or subject.ruled is not None:
+    """Return whether a test with `saga=` has not passed."""
+    if subject.host is None or not subject.host.is_strict:
         return False
     return bool(campaign.status.exit_code) and not campaign.was_interrupted
 

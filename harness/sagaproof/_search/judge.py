@@ -8,15 +8,12 @@ from sagaproof._checks.analysis.storage_damage import is_excused
 from sagaproof._checks.base import HELD_VACUOUSLY, Builtin, vacuous_mark
 from sagaproof._checks.best_effort import BestEffort
 from sagaproof._checks.campaign_check import CampaignCheck, Check, Fold, JoinedFold
-from sagaproof._checks.catalogue import TRAITS
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.missing import missing_effects
 from sagaproof._checks.fate.outcome import with_logged_failure
 from sagaproof._checks.fate.policy import Caveat, Policy, Suspicion
-from sagaproof._checks.mistakes import Mistake
 from sagaproof._checks.protocol import Facts, RunCheck, RunName, State, Verdict, verdict_of
-from sagaproof._checks.rules.scope import Ruled, is_compared, is_left_to_rules, with_rollback_as_failure
-from sagaproof._checks.shown_verdicts import is_shown_by_state, with_shown_state
+from sagaproof._checks.shown_verdicts import with_shown_state
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Responded
 from sagaproof._model.history import History, amended
@@ -66,9 +63,7 @@ class Judge:
         settings: Settings,
         sometimes: Sequence[Sometimes] = (),
         on_error: Callable[[str, RunName | None], None] | None = None,
-        ruled: Ruled | None = None,
     ) -> None:
-        self._ruled = ruled if settings.level == "basic" else None
         self.policy = policy_of(settings)
         self._secret_names = settings.redact
         self._fallbacks = settings.fallbacks
@@ -90,11 +85,11 @@ class Judge:
 
     def judge(self, history: History) -> Verdicts:
         """Apply the run checks to a history. What rests on the guessed form of a failure is a warning."""
-        verdicts, doubted = self._verdicts_of(history), doubted_failures(history)
+        verdicts, doubted = self._judge_whole(history), doubted_failures(history)
         self.has_doubts |= bool(doubted)
         if not doubted:
             return verdicts
-        others = [self._verdicts_of(other).violations for other in history.other_classes]
+        others = [self._judge_whole(other).violations for other in history.other_classes]
         if verdicts.violations and history.has_all_classes and all(others):
             own = verdicts.violations
             shared = {slug: one for slug, one in own.items() if all(slug in other for other in others)}
@@ -103,33 +98,6 @@ class Judge:
             return verdicts
         caveat = Suspicion("unknown-outcome", doubted[0].point.operation)
         return Verdicts({}, verdicts.passed, (*verdicts.caveats, caveat))
-
-    def _verdicts_of(self, history: History) -> Verdicts:
-        verdicts = self._judge_whole(history)
-        if verdicts.violations and self._has_rules(history):
-            return self._not_ruled(history, verdicts)
-        return verdicts
-
-    def _has_rules(self, history: History) -> bool:
-        return self._ruled is not None and is_compared(history)
-
-    def _not_ruled(self, history: History, verdicts: Verdicts) -> Verdicts:
-        """Leave out the violations on which the rules have given their own verdict."""
-        assert self._ruled is not None
-        own = {slug: one for slug, one in verdicts.violations.items() if not is_left_to_rules(slug, history)}
-        warnings = []
-        for slug, cause in zip(list(own), self.diagnose(history, own), strict=True):
-            traits = TRAITS.get(slug)
-            if is_shown_by_state(own[slug], history):
-                continue  # the rules know only the requests
-            if traits is None or (traits.shows != "leftover" and traits.mistake != cause.mistake):
-                continue
-            if (cause.mistake, cause.step) in self._ruled.judged and cause.conduct.haste is None:
-                del own[slug]
-            elif cause.mistake == Mistake.DUPLICATE_WRITE and cause.step in self._ruled.repeatable:
-                del own[slug]
-                warnings.append(Suspicion("duplicate", cause.step))
-        return Verdicts(own, verdicts.passed, () if own else tuple(warnings))
 
     def _judge_whole(self, history: History) -> Verdicts:
         parts = self._parts(history)
@@ -180,10 +148,7 @@ class Judge:
 
     def view(self, history: History) -> History:
         """Return a history as the built-in checks read it."""
-        view = self._with_declarations(history)
-        if self._has_rules(history):
-            view = with_rollback_as_failure(view)
-        return with_logged_failure(view)
+        return with_logged_failure(self._with_declarations(history))
 
     def _with_declarations(self, history: History) -> History:
         if history.logs and self.policy.is_strict:

@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from sagaproof._checks.campaign_check import Check
-from sagaproof._checks.rules.scope import Ruled
 from sagaproof._coverage.results import CodeFound
 from sagaproof._drivers.existing_test import HostedTest
 from sagaproof._drivers.protocol import Driver, engine_of
@@ -37,7 +36,7 @@ class Subject:
     """A saga with its driver, systems and checks.
 
     `hosts` gives a system additional host names. Each of `patterns` should match an operation. `warnings`
-    are about settings without an effect. `ruled` is set if the rules that compare runs have judged the saga.
+    are about settings without an effect.
     """
 
     name: str
@@ -53,7 +52,6 @@ class Subject:
     host: HostedTest | None = None
     patterns: tuple[Pattern, ...] = ()
     warnings: tuple[str, ...] = ()
-    ruled: Ruled | None = None
     state: Callable[..., object] | None = None
     fixtures: Fixtures = no_fixtures
     turn_invariants: tuple[Callable[..., object], ...] = ()

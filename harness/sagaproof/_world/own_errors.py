@@ -12,7 +12,6 @@ _FORWARDING_LAYERS: Final = (
     "sagaproof._intercept.",
     "sagaproof._sandbox.",
     "sagaproof._drivers.",
-    "sagaproof._inference.",
 )
 """These call the user's functions, mocks and drivers, whose exceptions must pass through."""
 

@@ -27,8 +27,6 @@ _RowKey = tuple[str, str, str]
 _ROWS_MAX: Final = 200
 _SAFE: Final = re.compile(r"[\w@%+=:,./-]+")
 
-_ACTION = " --saga-action="
-
 
 def finding_part(
     finding: Finding,
@@ -257,11 +255,6 @@ def _is_deleted(info: TableInfo, row: Record | None) -> bool:
     return row is None or any(row.get(field) in values for field, values in info.gone)
 
 
-def name_of_action(nodeid: str, label: str) -> str:
-    """Return the name of the scenario for an action of an audited test. The main action has no label."""
-    return f"{nodeid}{_ACTION}{label}" if label else nodeid
-
-
 def replay_line(
     name: str, plan: Plan, script: Script, *, real: bool = False, beside: str | None = None, level: str = ""
 ) -> str:
@@ -270,9 +263,7 @@ def replay_line(
     `real` selects real process crashes. `beside` is the run to compare with.
     """
     if "::" in name:
-        name, _, label = name.partition(_ACTION)
-        chosen = f"{_ACTION}{_quoted(label)}" if label else ""
-        chosen += "" if script.opaque else f" --saga-script={_quoted(script.name)}"
+        chosen = "" if script.opaque else f" --saga-script={_quoted(script.name)}"
         chosen += "" if beside is None else f" --saga-beside={_quoted(beside)}"
         chosen += " --saga-crash=real" if real else ""
         chosen += f" --saga-level={level}" if level else ""

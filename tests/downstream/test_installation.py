@@ -1,4 +1,4 @@
-"""Each way to install sagaproof gives a working audit outside the checkout."""
+"""Each way to install sagaproof gives a working plugin and command outside the checkout."""
 
 import json
 import shutil
@@ -27,7 +27,10 @@ from pathlib import Path
 import news
 import sagaproof
 
+NEWS = sagaproof.observed("https://news.test", writes=[sagaproof.write("POST /members")])
 
+
+@sagaproof.explore(saga=news.subscribe, systems=[NEWS], families=["rejection"])
 def test_subscribe(respx_mock):
     route = respx_mock.post("https://news.test/members").respond(201)
     news.subscribe("ada@example.test")
@@ -61,9 +64,9 @@ def test_an_installed_copy_finds_and_explains_a_problem(source, empty_venv):
     (project.folder / "news.py").write_text(NEWS, "utf-8")
     (project.folder / "test_news.py").write_text(TEST_NEWS, "utf-8")
 
-    audit = project.run("pytest", "--saga-audit", "--saga-report=out", "test_news.py")
+    explored = project.run("pytest", "--saga-report=out", "test_news.py")
 
-    assert audit.returncode == pytest.ExitCode.TESTS_FAILED, audit.stdout + audit.stderr
+    assert explored.returncode == pytest.ExitCode.TESTS_FAILED, explored.stdout + explored.stderr
     report = json.loads((project.folder / "out/report.json").read_text("utf-8"))
     problems = [problem["id"] for scenario in report["scenarios"] for problem in scenario["problems"]]
     assert problems == ["ignored-failure"]

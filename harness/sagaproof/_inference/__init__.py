@@ -1,1 +1,0 @@
-"""Infer the arguments of `explore` for an ordinary test, for `sagaproof init --from-test` and the audit."""
