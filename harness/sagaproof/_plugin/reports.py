@@ -91,7 +91,7 @@ class SessionReport:
         for gate in report.gates:
             if not gate.passed:
                 yield Line(f"gate not passed: {gate.text}", fails=True)
-            elif gate.gate == "baseline" or gate.omits_machines or verbose:
+            elif gate.gate == "baseline" or verbose:
                 yield Line(gate.text)
 
     def _lines_without_report(self) -> Iterator[Line]:

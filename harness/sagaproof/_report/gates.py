@@ -1,9 +1,8 @@
 """Evaluate coverage gates: a minimum share of covered cells, and required phases or fault families."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
-from functools import partial
 from typing import Final, NamedTuple
 
 from sagaproof._model.fault_table import FAULTS
@@ -48,7 +47,6 @@ class _Cell(NamedTuple):
     phase: str
     where: str
     reason: str
-    is_of_machine: bool
 
     @property
     def is_covered(self) -> bool:
@@ -67,36 +65,19 @@ def apply_gates(report: Report, gates: Gates) -> Report:
     cells = list(_cells(report))
     parts = [*report.gates]
     if gates.fail_under is not None:
-        parts.append(_evaluate(partial(_fail_under, least=gates.fail_under), cells))
+        parts.append(_fail_under(cells, gates.fail_under))
     for name in gates.require:
         of_it = [cell for cell in cells if cell.belongs_to(_spaced(name))]
-        parts.append(_evaluate(partial(_required, name, report=report), of_it))
+        parts.append(_required(name, of_it, report))
     return report.model_copy(update={"gates": tuple(parts)})
-
-
-def _evaluate(gate: Callable[[Sequence[_Cell]], GatePart], cells: Sequence[_Cell]) -> GatePart:
-    """Apply a gate to all cells, and if that fails, to those of the explored tests.
-
-    Up to 0.3.0 machines did not count, and a suite that met its gate then must still do so.
-    """
-    of_all = gate(cells)
-    if of_all.passed:
-        return of_all
-    of_explored = gate([cell for cell in cells if not cell.is_of_machine])
-    if not of_explored.passed:
-        return of_all
-    of_machines = [cell for cell in cells if cell.is_of_machine and cell.is_coverable]
-    text = f"{of_explored.text}; met by the explored tests only. In machines, {_share_text(of_machines)}"
-    return of_explored.model_copy(update={"text": text, "omits_machines": True})
 
 
 def _cells(report: Report) -> Iterator[_Cell]:
     for scenario in report.scenarios:
-        is_machine = scenario.examples is not None
         for row in scenario.grid.rows:
             for fault, cell in zip(scenario.grid.faults, row.cells, strict=True):
                 where = f"{fault} at {row.operation} ({row.phase}, {row.attempt}) in {scenario.name}"
-                yield _Cell(CellState(cell.state), fault, row.phase, where, cell.reason, is_machine)
+                yield _Cell(CellState(cell.state), fault, row.phase, where, cell.reason)
 
 
 def _fail_under(cells: Iterable[_Cell], least: float) -> GatePart:

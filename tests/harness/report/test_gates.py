@@ -117,29 +117,29 @@ def test_the_cells_of_all_scenarios_are_counted_together(scenario_of: Make) -> N
 
 @pytest.mark.parametrize("gates", [Gates(fail_under=100), Gates(require=("undo",))], ids=["share", "phase"])
 @pytest.mark.parametrize(
-    ("explored", "machine", "passed", "omits_machines"),
+    ("explored", "machine", "passed"),
     [
-        (None, "held,held", True, False),
-        (None, "held,skipped", False, False),
-        ("held,held", "held,held", True, False),
-        ("held,held", "held,skipped", True, True),
-        ("held,skipped", "held,held", False, False),
-        ("excluded,excluded", "held,held", True, False),
-        ("excluded,excluded", "held,skipped", False, False),
+        (None, "held,held", True),
+        (None, "held,skipped", False),
+        ("held,held", "held,held", True),
+        ("held,held", "held,skipped", False),
+        ("held,skipped", "held,held", False),
+        ("excluded,excluded", "held,held", True),
+        ("excluded,excluded", "held,skipped", False),
     ],
 )
-def test_machines_count_unless_only_the_explored_tests_meet_a_gate(
-    scenario_of: Make, gates: Gates, *, explored: str | None, machine: str, passed: bool, omits_machines: bool
+def test_a_gate_counts_machines_and_explored_tests_together(
+    scenario_of: Make, gates: Gates, *, explored: str | None, machine: str, passed: bool
 ) -> None:
     scenarios = [scenario_of("machine", grid=grid({"undo": machine}), examples=5)]
     scenarios += [scenario_of("test", grid=grid({"undo": explored}))] if explored else []
 
     (gate,) = apply_gates(Report(scenarios=tuple(scenarios)), gates).gates
 
-    assert (gate.passed, gate.omits_machines) == (passed, omits_machines)
+    assert gate.passed == passed
 
 
-def test_pytest_always_shows_a_gate_that_only_the_explored_tests_meet(scenario_of: Make) -> None:
+def test_pytest_fails_a_gate_that_only_the_explored_tests_meet(scenario_of: Make) -> None:
     session = SessionReport(Publisher(Gates(fail_under=100, require=("undo", "forward"))), None)
     session.is_nested = True
     for scenario in (
@@ -150,9 +150,9 @@ def test_pytest_always_shows_a_gate_that_only_the_explored_tests_meet(scenario_o
 
     share, phase = session.finish(verbose=False)
 
-    assert (share.fails, phase.fails) == (False, False)
-    assert_message(share.text, "4 of 4", "explored tests only", "3 of 4", "75.0")
-    assert_message(phase.text, "2 of 2", "explored tests only", "1 of 2", "50.0")
+    assert (share.fails, phase.fails) == (True, True)
+    assert_message(share.text, "7 of 8", "in machine")
+    assert_message(phase.text, "3 of 4", "in machine")
 
 
 def test_a_gate_that_fails_names_what_was_skipped(report_of: Make) -> None:
