@@ -11,7 +11,7 @@ from tests.harness.machine.till import Seller, Till
 from tests.messages import assert_any_message, assert_message, raises_message
 
 from sagaproof import AgentMachine, Script, ToolCall, explore
-from sagaproof._api.campaigns import campaign_of_call, run_campaign
+from sagaproof._api.campaigns import campaign_of_call
 from sagaproof._api.explored_test import ARGUMENTS, exploration_of
 from sagaproof._api.options import Options, merge_settings, read_project_options
 from sagaproof._api.subjects import subject_of_scenario
@@ -65,7 +65,7 @@ PATTERNS = {
 
 
 @pytest.mark.parametrize("setting", PATTERNS)
-@pytest.mark.parametrize("glob", ["*.resreve", "billing.chrage", "biling.*"])
+@pytest.mark.parametrize("glob", ["*.resreve", "billing.chrage", "biling.*", "tools.resreve"])
 def test_a_glob_that_matches_nothing_is_an_error(setting, glob):
     assert f"{setting}= names {glob!r}" in errors_of(**{setting: PATTERNS[setting](glob)})
 
@@ -76,16 +76,8 @@ def test_a_glob_may_name_a_function_that_only_a_run_wraps(setting, glob):
     assert warnings_in(campaign_of(**{setting: PATTERNS[setting](glob)})) == ""
 
 
-@pytest.mark.parametrize("setting", sorted(PATTERNS.keys() - {"delivery", "when"}))
-def test_a_function_that_no_run_wraps_is_a_warning(setting):
-    campaign = campaign_of(**{setting: PATTERNS[setting]("tools.resreve")})
-    assert f"{setting}= names 'tools.resreve'" in warnings_in(campaign)
-
-
-def test_a_condition_on_a_function_that_no_run_wraps_is_reported():
-    campaign = campaign_of(when={"tools.resreve=lost": bool})
-    assert not campaign.errors
-    assert any("tools.resreve" in notice.text for notice in campaign.notices)
+def test_a_pair_with_a_glob_that_matches_nothing_is_an_error():
+    assert "independent= names 'crm.*'" in errors_of(independent=[("billing.*", "crm.*")])
 
 
 @pytest.mark.parametrize("globs", [["billing.get_*"], ["tools.resreve"], ["tools.*", "tools.reserve"]])
@@ -102,7 +94,6 @@ def test_a_delivery_without_an_effect_is_an_error(globs):
             {"attempts": {"tools.*": 3}, "skip_checks": {"retry-budgets": "no"}},
             ["attempts=", "retry-budgets"],
         ),
-        ({"independent": [("billing.*", "crm.*")]}, ["independent=", "'crm.*'"]),
         ({"exclude": {"*=5o*": "a reason"}}, ["exclude=", "'5o*'"]),
         ({"crash": "real"}, ["crash='real'"]),
     ],
@@ -176,10 +167,10 @@ def test_a_scenario_is_checked_like_a_test(arguments, named):
         subject_of_scenario(Scenario("shop", "", ("billing",), **{"body": reserves, **arguments}))
 
 
-def test_a_glob_of_a_scenario_that_matches_nothing_is_a_warning():
+def test_a_glob_of_a_scenario_that_matches_nothing_is_an_error():
     scenario = Scenario("shop", "", ("billing",), body=reserves, attempts={"billing.chrage": 2})
-    campaign = run_campaign(subject_of_scenario(scenario), Settings(faults=1))
-    assert "attempts= names 'billing.chrage'" in warnings_in(campaign)
+    with pytest.raises(UsageError, match=r"attempts= names 'billing\.chrage'"):
+        subject_of_scenario(scenario)
 
 
 class Shop(AgentMachine):
@@ -205,7 +196,6 @@ def shop(**attributes):
         ({"options": {"crash": "real"}}, ["crash='real'"]),
         ({"options": {"shard": "1/2"}}, ["shard='1/2'", "workers"]),
         ({"options": {"seed": 10}}, ["--hypothesis-seed"]),
-        ({"options": {"best_effort": ["tools.sell"]}}, ["best_effort=", "'tools.sell'"]),
     ],
 )
 def test_a_machine_passes_and_reports_what_it_does_not_apply(attributes, named):
@@ -223,6 +213,7 @@ def test_a_machine_passes_and_reports_what_it_does_not_apply(attributes, named):
         ({"options": {"promote": "all"}}, ["promote = 'all'"]),
         ({"options": {"delivery": {"till.sel": "at-least-once"}}}, ["'till.sell'"]),
         ({"allow_hosts": "localhost"}, ["allow_hosts=['localhost']"]),
+        ({"options": Shop.options | {"best_effort": ["tools.sell"]}}, ["best_effort=", "'tools.sell'"]),
     ],
 )
 def test_a_machine_rejects_ignored_assertions_and_invalid_settings(attributes, named):

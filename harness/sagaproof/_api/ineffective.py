@@ -84,28 +84,20 @@ def fixture_warnings(exploration: Exploration, fixtures: Collection[str]) -> lis
 def patterns_of(exploration: Exploration) -> tuple[Pattern, ...]:
     """Return the globs of operations in the settings of a test."""
     own, where = exploration.settings(), exploration.name
+    paired = [glob for entry in exploration.independent if not isinstance(entry, str) for glob in entry]
     globs = {
         "exclude": [exclusion.operation for exclusion in own.exclude],
         "when": [condition.operation for condition in own.when],
         "attempts": list(exploration.attempts),
         "best_effort": list(own.best_effort),
-        "independent": [entry for entry in exploration.independent if isinstance(entry, str)],
+        "independent": [*(entry for entry in exploration.independent if isinstance(entry, str)), *paired],
+        "no_leftovers": [glob for writes in exploration.no_leftovers.values() for glob in writes],
+        "delivery": [glob for glob, _ in own.delivery],
     }
-    paired = [glob for entry in exploration.independent if not isinstance(entry, str) for glob in entry]
-    forbidden = [glob for writes in exploration.no_leftovers.values() for glob in writes]
-    # 0.1.0 accepts any glob in a scenario, in a pair or for wrapped functions. It has no `delivery`.
-    is_scenario = exploration.base is not None
     return (
-        *(
-            Pattern(setting, glob, where, must_match=not is_scenario and not glob.startswith("tools."))
-            for setting in globs
-            for glob in globs[setting]
-        ),
-        *(Pattern("independent", glob, where, must_match=False) for glob in paired),
-        *(Pattern("no_leftovers", glob, where, must_match=True) for glob in forbidden),
+        *(Pattern(setting, glob, where, must_match=True) for setting in globs for glob in globs[setting]),
         # A REST fake declares an operation at its first request, which may take a fault.
         *(Pattern("fallbacks", glob, where, must_match=False) for pair in own.fallbacks for glob in pair),
-        *(Pattern("delivery", glob, where, must_match=True) for glob, _ in own.delivery),
     )
 
 
