@@ -2,7 +2,7 @@
 
 import copy
 from collections.abc import Mapping, Sequence
-from dataclasses import KW_ONLY, dataclass
+from dataclasses import KW_ONLY, dataclass, replace
 from typing import ClassVar, Final, Literal, Self
 
 from sagaproof._checks.fate.policy import STRICT, Policy
@@ -17,7 +17,6 @@ __all__ = [
     "Mistake",
     "Traits",
     "about",
-    "fates_in",
     "vacuous_mark",
     "without_fates",
 ]
@@ -84,24 +83,11 @@ def vacuous_mark(slug: str) -> str:
     return f"{slug} (vacuously)"
 
 
-class _VerdictOnFates(Verdict):
-    """A subclass, because `Verdict` is a public tuple whose length must not change."""
-
-    fates: tuple[Fate, ...] = ()
-
-
 def about(fates: Sequence[Fate], verdict: Verdict) -> Verdict:
     """Return a violation that carries the fates to which it objects. Its sentence names one of them."""
-    carrying = _VerdictOnFates(*verdict)
-    carrying.fates = tuple(fates)
-    return carrying
-
-
-def fates_in(verdict: Verdict) -> tuple[Fate, ...]:
-    """Return the fates that a verdict carries. They belong to the history that its check has judged."""
-    return verdict.fates if isinstance(verdict, _VerdictOnFates) else ()
+    return replace(verdict, fates=tuple(fates))
 
 
 def without_fates(violations: Mapping[str, Verdict]) -> dict[str, Verdict]:
     """Return verdicts that can outlive their run. A fate would keep its calls in memory."""
-    return {slug: Verdict(*verdict) for slug, verdict in violations.items()}
+    return {slug: replace(verdict, fates=()) for slug, verdict in violations.items()}

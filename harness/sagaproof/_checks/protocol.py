@@ -4,10 +4,11 @@ A check whose precondition never occurred has proved nothing, and must not repor
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Final, NamedTuple, Protocol, runtime_checkable
+from typing import Final, Protocol, runtime_checkable
 
+from sagaproof._checks.fate.record import Fate
 from sagaproof._model.history import History
 from sagaproof._model.plan import Plan
 
@@ -23,13 +24,14 @@ class State(StrEnum):
     NOT_REACHED = "not reached"
 
 
-class Verdict(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class Verdict:
     """The result of a check for one run, or for all runs of a campaign.
 
     `claim` is one sentence that contrasts what the saga reported or did with the state of the world.
     `because` names the event that proves it. `calls` are the logical calls concerned, the most relevant
     first. For a campaign check, `run` is the run that shows the violation and `beside` the run to compare it
-    with.
+    with. A built-in check attaches the `fates` to which it objects, from the history that it has judged.
     """
 
     state: State
@@ -38,6 +40,7 @@ class Verdict(NamedTuple):
     calls: tuple[int, ...] = ()
     run: RunName | None = None
     beside: RunName | None = None
+    fates: tuple[Fate, ...] = field(default=(), compare=False, repr=False)
 
 
 HELD: Final = Verdict(State.HELD)

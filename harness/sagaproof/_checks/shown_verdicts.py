@@ -1,11 +1,11 @@
 """Say in a violation what the state of `state=` shows of the effects to which it objects."""
 
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 from fractions import Fraction
 from typing import Final
 
 from sagaproof._checks.analysis.wording import call_at, reported
-from sagaproof._checks.base import about, fates_in
 from sagaproof._checks.fate.record import Reason
 from sagaproof._checks.protocol import Verdict
 from sagaproof._model.event import Shift
@@ -25,7 +25,7 @@ _BECAUSE: Final = {
 
 def with_shown_state(verdict: Verdict, history: History, secret_names: Collection[str]) -> Verdict:
     """Return a violation with the values that are wrong, if the state shows any."""
-    fates = fates_in(verdict)
+    fates = verdict.fates
     if not fates or not fates[0].shown:
         return verdict
     own = fates[0].shown
@@ -37,17 +37,15 @@ def with_shown_state(verdict: Verdict, history: History, secret_names: Collectio
     call = history.calls[own[0].call]
     if own[0].cause is LeftoverKind.STEP:
         if fates[0].reason is not Reason.UNDO_INCOMPLETE or fates[0].cause is None:
-            return about(fates, verdict._replace(claim=f"{verdict.claim}: {text}"))
+            return replace(verdict, claim=f"{verdict.claim}: {text}")
         call = fates[0].cause
     because = _BECAUSE[own[0].cause].format(call_at(call))
-    return about(fates, verdict._replace(claim=f"{reported(history)}, but {text}", because=because))
+    return replace(verdict, claim=f"{reported(history)}, but {text}", because=because)
 
 
 def is_shown_by_state(verdict: Verdict, history: History) -> bool:
     """Return whether a violation is about a change that the requests alone would not have revealed."""
-    return any(
-        fate.shown and (fate.trace or fate.effect.id in history.undone_by) for fate in fates_in(verdict)
-    )
+    return any(fate.shown and (fate.trace or fate.effect.id in history.undone_by) for fate in verdict.fates)
 
 
 def _in_total(shift: Shift, others: Sequence[Leftover]) -> Shift:

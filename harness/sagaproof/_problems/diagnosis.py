@@ -15,7 +15,6 @@ from sagaproof._checks.analysis.replaced_effects import undeclared_fallbacks
 from sagaproof._checks.analysis.retries import too_soon
 from sagaproof._checks.analysis.tool_hints import broken_hint
 from sagaproof._checks.analysis.uncertainty import is_confirmed
-from sagaproof._checks.base import fates_in
 from sagaproof._checks.catalogue import TRAITS
 from sagaproof._checks.fate.cost import costliest, names_money
 from sagaproof._checks.fate.derive import fates_of
@@ -96,7 +95,7 @@ class _Diagnosis:
             return cause
         if TRAITS[slug].shows == "conduct":
             return self._conduct(mistake, call)
-        fates = fates_in(self._violations[slug])
+        fates = self._violations[slug].fates
         if mistake is Mistake.ROWS_LEFT:
             return self._rows_left(fates) if fates else self._wrong_rows(call)
         if mistake is Mistake.SILENT_COMPENSATION_FAILURE and fates:
@@ -126,7 +125,7 @@ class _Diagnosis:
         return cause_in(rows, Case(fate, self._history, self._policy, skipped), self._causes)
 
     def _fates_of(self, slugs: Iterable[str]) -> list[Fate]:
-        return [fate for slug in slugs for fate in fates_in(self._violations[slug])]
+        return [fate for slug in slugs for fate in self._violations[slug].fates]
 
     def _declared_cause(self, mistake: Mistake, call: Call | None, fates: Sequence[Fate]) -> Cause:
         """Return the mistake that a check declares, if nothing else explains its violation."""

@@ -1,6 +1,7 @@
 """Apply checks and sometimes properties to histories, isolating the exceptions that they raise."""
 
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from sagaproof._checks.analysis.skipped_items import divided, parts_of
@@ -113,7 +114,8 @@ class Judge:
             for slug, verdict in verdicts.violations.items():
                 # The history of a part numbers its calls anew, but the report shows the whole run.
                 calls = tuple(part.calls[call] for call in verdict.calls if call in range(len(part.calls)))
-                violations.setdefault(slug, verdict._replace(claim=f"{name}: {verdict.claim}", calls=calls))
+                claim = f"{name}: {verdict.claim}"
+                violations.setdefault(slug, replace(verdict, claim=claim, calls=calls, fates=()))
             passed |= verdicts.passed
             refuted_marks |= set(map(vacuous_mark, verdicts.passed)) - verdicts.passed
             caveats += verdicts.caveats
