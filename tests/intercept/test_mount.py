@@ -325,14 +325,6 @@ def test_what_is_no_fake_with_an_http_api_is_refused(fake, values):
         assert {route.name.partition(".")[0] for route in router.routes} == {"billing"}
 
 
-def test_a_system_named_mount_stays_reachable():
-    class Volume(System):
-        name = "mount"
-
-    with ordinary([Volume]) as world:
-        assert isinstance(world.mount, Volume)
-
-
 def test_a_world_without_http_has_nothing_to_mount():
     with ordinary([Pager]) as world, raises_message(UsageError, "systems"):
         world.mount(respx.Router())

@@ -23,7 +23,9 @@ SHOP = '''
         hosts = ("shop.test",)
         orders = Table(gone={"status": ("void",)})
 
-        @operation(effect="compensable", route="POST /orders", status=201, ref="id", amount="amount", undo="void")
+        @operation(
+            effect="compensable", route="POST /orders", status=201, ref="id", amount="amount", undo="void"
+        )
         def place(self, *, amount: int) -> dict:
             key = self.ids.next("or")
             return self.orders.put(key, {"id": key, "amount": amount, "status": "open"})

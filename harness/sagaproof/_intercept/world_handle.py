@@ -42,8 +42,6 @@ class WorldHandle:
         self.gate = Gate(self.state)
         self.direct = Direct(self.state.systems, self._current)
         self._mounts = Mounts(self.state)
-        if "mount" in systems:  # a system of this name is `world.mount`, as in earlier releases
-            vars(self)["mount"] = systems["mount"]
         self._makers: dict[str, Callable[[WorldHandle], Any]] = {}
         self._made: dict[str, Any] = {}
         self._folder: tempfile.TemporaryDirectory[str] | None = None

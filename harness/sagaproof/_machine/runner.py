@@ -257,10 +257,7 @@ class _Search:
     def _database(self, *, fault_free: bool) -> ExampleDatabase | None:
         if self._how.database is None:
             return None
-        session = self._session
-        # The machine's own level uses the plain key, under which earlier releases saved their examples.
-        stage = "" if session.trials is session.levels[-1] else f"{session.trials.settings.level}:"
-        stage = "no faults:" if fault_free else stage
+        stage = "no faults:" if fault_free else f"{self._session.trials.settings.level}:"
         return _StageDatabase(self._how.database, stage, keeps_earlier=bool(self._raised))
 
     def _shrink(self) -> list[Violation]:

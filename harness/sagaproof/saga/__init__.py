@@ -6,7 +6,6 @@ Most names are imported on first use, because the harness needs `redaction` and 
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
-from sagaproof.saga import _aliases
 from sagaproof.saga.advice import advice
 from sagaproof.saga.errors import NotApplied, NothingToUndo, PartialEffect, SagaError, SagaMisuse, ToolMistake
 from sagaproof.saga.tool import ABSENT, IN_FLIGHT, EffectClass, Found, Retry, Step, Tool, Unseen, tool
@@ -104,8 +103,6 @@ __all__ = [
     "tool",
 ]
 
-_aliases.install()
-
 if not TYPE_CHECKING:  # a visible `__getattr__` would make type checkers accept any name
 
     def __getattr__(name: str) -> Any:
@@ -115,7 +112,7 @@ if not TYPE_CHECKING:  # a visible `__getattr__` would make type checkers accept
                 return globals()[name]
         if name in {*_DEFERRED, "redaction"}:
             return import_module(f"{__name__}.{name}")
-        return _aliases.import_alias(name)
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def __dir__() -> list[str]:

@@ -81,7 +81,8 @@ class Services:
 
     def runtime(self) -> Runtime:
         tool = Tool(
-            self.call, name="do", effect="compensable", undo=self.undo, undo_by_key=True, lookup=self.look, ref="id",
+            self.call, name="do", effect="compensable", undo=self.undo, undo_by_key=True, lookup=self.look,
+            ref="id",
             retry=Retry(2, wait_s=0),
         )  # fmt: skip
         desk = CallableDesk(lambda case, key: self.cases.setdefault(key, case))

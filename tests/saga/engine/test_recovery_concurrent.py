@@ -132,7 +132,9 @@ def undo(step):
     with open(undone, "a") as file:
         file.write(step.saga + "\\n")
 
-tool = Tool(sell, effect="compensable", undo=undo, ref="id", undo_repeatable=False, still_stands=lambda step: False)
+tool = Tool(
+    sell, effect="compensable", undo=undo, ref="id", undo_repeatable=False, still_stands=lambda step: False
+)
 runtime = Runtime([tool], journal=SqliteJournal(path))
 print("ready", flush=True)
 sys.stdin.readline()

@@ -16,7 +16,7 @@ from sagaproof.saga._pydantic import (
     create_model,
     to_json,
 )
-from sagaproof.saga._tools.key_parameter import KEY, takes_key
+from sagaproof.saga._tools.key_parameter import KEY
 from sagaproof.saga._tools.serialization import (
     holds_secret,
     is_plain,
@@ -26,8 +26,6 @@ from sagaproof.saga._tools.serialization import (
     with_sorted_sets,
 )
 from sagaproof.saga.errors import ToolMistake
-
-__all__ = ["BadArguments", "Schema", "takes_key"]  # release 0.1.0 had `takes_key` here
 
 _PREFIX: Final = "arg_"  # no parameter can clash with an attribute of BaseModel
 
