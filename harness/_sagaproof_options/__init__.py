@@ -3,7 +3,7 @@
 pytest's `--saga-*` options, the options of the `sagaproof` command, the keys of `[tool.sagaproof]`, the
 keywords of `@explore` and docs/reference/options.md are all derived from it.
 
-To add an option of a campaign, append a field to `CampaignOptions` and its keyword to `ExploreOptions`, then
+To add an option of a campaign, add a field to `CampaignOptions` and its keyword to `ExploreOptions`, then
 read it as an attribute of `Settings`.
 
 pytest loads this module in every session, so it imports only the standard library. It is a package because a
@@ -91,7 +91,6 @@ def option(
     name: str = "",
     accepts: Any = None,
     page: str = "",
-    kw_only: bool = False,
     **limits: Any,
 ) -> Any:
     """Declare a field of `CampaignOptions` as an option. See `Option` for the arguments.
@@ -99,17 +98,13 @@ def option(
     `name` and `accepts` are needed only if the option's name or type differs from that of the field.
     """
     row = Option(name, accepts, metavar, text, sources, default, limits=limits, page=page)
-    return field(default=default, metadata={"option": row}, kw_only=kw_only)
+    return field(default=default, metadata={"option": row})
 
 
 # ruff: noqa: RUF009  # option() returns a dataclass field
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CampaignOptions:
-    """The fields of `Settings`, which narrows those typed `Any`.
-
-    Their order is that of its public constructor, which continues with fields of its own. New ones therefore
-    go at the end and are keyword-only.
-    """
+    """The fields of `Settings`, which narrows those typed `Any`."""
 
     faults: int = option(2, "K", "Maximum number of faults per run (default 2).", ge=0, le=5)
     statuses: str = option(
@@ -222,7 +217,6 @@ class CampaignOptions:
         sources=_NO_FLAG,
         accepts=dict[str, str],
         page="../guides/concurrency.md#calls-without-a-key",
-        kw_only=True,
     )
     accept: tuple[tuple[str, str], ...] = option(
         (),
@@ -231,7 +225,6 @@ class CampaignOptions:
         sources=_NO_FLAG,
         accepts=dict[str, str],
         page="problems.md#accepting-a-problem",
-        kw_only=True,
     )
     fallbacks: tuple[tuple[str, str], ...] = option(
         (),
@@ -240,7 +233,6 @@ class CampaignOptions:
         sources=_NO_FLAG,
         accepts=dict[str, str | list[str]],
         page="../guides/paths.md#fallbacks",
-        kw_only=True,
     )
 
 

@@ -1,6 +1,5 @@
 """The option table, and that one row is enough to add an option."""
 
-import dataclasses
 import inspect
 import json
 import os
@@ -16,7 +15,6 @@ from _sagaproof_options import CAMPAIGN_OPTIONS, EXPLORE, OPTIONS, PYPROJECT, Ex
 from sagaproof import explore
 from sagaproof._cli.main import app
 from sagaproof._cli.run import IN_PROCESS_ARGUMENTS
-from sagaproof.settings import Settings
 
 
 def test_the_typed_keywords_of_explore_are_the_campaign_options():
@@ -29,14 +27,6 @@ def test_explore_documents_each_parameter():
     assert [
         name for name in inspect.signature(explore).parameters if f"{name}: " not in explore.__doc__
     ] == []
-
-
-def test_settings_keeps_the_order_of_its_released_fields():
-    released = (
-        "faults statuses durations families exclude when runs_max seconds_max reduce audit seed "
-        "require_sometimes crash shard coverage workers executor limits redact"
-    )
-    assert " ".join(one.name for one in dataclasses.fields(Settings)).startswith(released)
 
 
 @pytest.mark.parametrize("name", ["run", "replay", "report"])

@@ -179,15 +179,14 @@ def test_restore_with_its_own_key_is_no_retry_of_a_failed_update():
     assert [len(call.arrivals) for call in history.calls] == [1, 1, 1, 1]
 
 
-@pytest.mark.parametrize("field", ["name", "body"])
-def test_a_declaration_can_name_a_field_of_a_multipart_form_or_the_whole_form(field):
+def test_a_declaration_can_name_a_field_of_a_multipart_form():
     @responses.activate
     def upload():
         responses.post("https://files.test/files")
         form = {"name": (None, "a.txt"), "file": ("a.txt", b"text")}
         requests.post("https://files.test/files", files=form, timeout=5).raise_for_status()
 
-    files = observed("https://files.test", name="files", writes=[write("POST /files", ref=field)])
+    files = observed("https://files.test", name="files", writes=[write("POST /files", ref="name")])
     campaign = explored(upload, "files.post_files.1=lost", systems=[files])
     assert not campaign.errors
     assert len(campaign.replayed.effects) == 1

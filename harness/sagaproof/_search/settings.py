@@ -136,7 +136,7 @@ class _LevelDurations(tuple[str, ...]):
     __slots__ = ()
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Settings(CampaignOptions):
     """The settings of a campaign. Invalid values raise `UsageError`.
 

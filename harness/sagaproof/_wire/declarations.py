@@ -156,11 +156,6 @@ class Write:
     source: Source | None = field(default=None, compare=False, repr=False)
 
     @property
-    def irreversible(self) -> bool:
-        """Whether the call is a pivot. Released versions have this attribute."""
-        return self.effect is EffectClass.IRREVERSIBLE
-
-    @property
     def is_undoable(self) -> bool:
         """Whether a rollback should compensate the call."""
         return self.effect in {EffectClass.REVERSIBLE, EffectClass.COMPENSABLE}

@@ -242,9 +242,6 @@ class ObservedSystem(System):
         for token in path_tokens(request.target.path):
             credentials += tuple(name for name, value in parameters.items() if token in value)
         unkeyed = {name: value for name, value in fields.items() if name != endpoint.key}
-        if request.is_multipart:
-            # Declarations may name the whole form. It is no argument, because its boundary is random.
-            fields.setdefault("body", request.body)
         key = self._key(endpoint, request, fields)
         forward = not (endpoint.undoes or operation.escalates)
         args = self.normalizer.arguments(operation.full, unkeyed, forward=forward, source=source)
