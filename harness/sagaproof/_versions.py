@@ -1,18 +1,14 @@
-"""Check the version of a library for a feature that needs a newer one than sagaproof itself."""
-
-import re
+"""Refuse a library that is older than the table of the runtime allows."""
 
 from sagaproof.errors import UsageError
+from sagaproof.saga._versions import version_problem
 
 
-def require_version(feature: str, library: str, installed: str, oldest: str) -> None:
-    """Raise `UsageError` if the `installed` version is older than the `oldest` that the feature supports."""
-    if _release(installed) < _release(oldest):
-        raise UsageError(
-            f"{feature} needs {library}>={oldest}, but {installed} is installed",
-            advice=f"Run: pip install '{library}>={oldest}'. The other features work without it.",
-        )
+class OldLibrary(UsageError):
+    """A library is too old. In a run, this stops the saga, which could otherwise catch it."""
 
 
-def _release(version: str) -> list[int]:
-    return [int(number) for number in re.findall(r"\d+", version)]
+def require_supported(package: str) -> None:
+    """Raise `OldLibrary` if a package, such as `urllib3`, is too old."""
+    if problem := version_problem(package):
+        raise OldLibrary(problem)

@@ -1,4 +1,4 @@
-"""The wheel, and venvs of several releases with a user's repository in each."""
+"""The wheel, and venvs with a user's repository in each."""
 
 import os
 import re
@@ -12,35 +12,12 @@ from pathlib import Path
 
 import pytest
 from packaging.requirements import Requirement
-from packaging.version import Version
 
 collect_ignore = ["repo"]
 
 HERE = Path(__file__).parent
 REPO = HERE.parents[1]
 TOOLS = ("pytest-cov", "pytest-xdist")
-
-FIRST_ON_PYTHON = {
-    "3.12": {
-        "coverage": "7.3",
-        "greenlet": "3",
-        "pydantic": "1.10.17",
-        "pytest": "7.4",
-    },
-    "3.13": {"coverage": "7.6.1", "greenlet": "3.1.1", "hypothesis": "6.112", "pydantic": "1.10.20"},
-    "3.14": {
-        "coverage": "7.10.6",
-        "greenlet": "3.2.4",
-        "httpx": "0.27",
-        "hypothesis": "6.135",
-        "pluggy": "1.5",
-        "pydantic": "2.12",
-        "pytest": "8.4",
-        "respx": "0.22",
-    },
-    "3.15": {"greenlet": "3.5.4", "pydantic": "2.14", "time-machine": "3.4"},
-}
-"""Versions that replace our floors from this Python on, because the floors themselves do not run on it."""
 
 _OF_OURS = re.compile(r"PYTHON|PYTEST|COV_|COVERAGE|SAGAPROOF|VIRTUAL_ENV$|COLUMNS$|CI$|GITHUB_")
 _NO_INDEX = re.compile(r"error sending request|dns error|Failed to fetch|network was disabled", re.IGNORECASE)
@@ -104,23 +81,11 @@ def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture(scope="session")
-def lowest() -> Callable[[str], str]:
-    """`lowest("3.12")`: each dependency of ours at its lower bound for that Python, as constraints."""
+def floors() -> dict[str, str]:
+    """The lower bound of each of our dependencies."""
     project = tomllib.loads((REPO / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-    needs = [Requirement(text) for text in project["dependencies"]]
-
-    def of(release: str) -> str:
-        here = [one for one in needs if not one.marker or one.marker.evaluate({"python_version": release})]
-        bounds = {
-            one.name: min(bound.version for bound in one.specifier if bound.operator == ">=") for one in here
-        }
-        for python, versions in FIRST_ON_PYTHON.items():
-            if Version(python) <= Version(release):
-                bounds |= versions
-        # An old typer does not say that it fails with a later click.
-        return "".join(f"{name}=={bound}\n" for name, bound in bounds.items()) + "click<8.2\n"
-
-    return of
+    needs = map(Requirement, project["dependencies"])
+    return {one.name: bound.version for one in needs for bound in one.specifier if bound.operator == ">="}
 
 
 @pytest.fixture(scope="session")
@@ -132,14 +97,14 @@ def uv() -> str:
 
 
 @pytest.fixture
-def theirs(uv: str, wheel: Path, tmp_path: Path) -> Callable[[Path, str], Theirs]:
-    """`theirs(python, constraints)`: a venv of that Python with the wheel, and the repository beside it."""
+def theirs(uv: str, wheel: Path, tmp_path: Path) -> Callable[[str], Theirs]:
+    """`theirs(constraints)`: a venv with the wheel, and the repository beside it."""
 
-    def make(python: Path, constraints: str) -> Theirs:
+    def make(constraints: str) -> Theirs:
         venv, folder, limits = tmp_path / "venv", tmp_path / "inn", tmp_path / "constraints.txt"
         shutil.copytree(HERE / "repo", folder, ignore=shutil.ignore_patterns("__pycache__", ".*"))
         limits.write_text(constraints, encoding="utf-8")
-        must([uv, "venv", "--quiet", "--python", python, venv], tmp_path)
+        must([uv, "venv", "--quiet", "--python", sys.executable, venv], tmp_path)
         install: list[str | Path] = [
             uv,
             "pip",

@@ -1,45 +1,17 @@
-"""The wheel in a user's repository, on each Python that is here, beside the oldest and the newest."""
+"""The wheel in a user's repository, beside the newest libraries and beside the oldest that we allow."""
 
 import json
-import os
 import re
-import sys
 import zipfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
+from packaging.version import Version
 
 REPO = Path(__file__).parents[2]
 ROOTS = ("harness", "fake_systems", "scenarios")
-OLDEST = (3, 11)
-
-
-def pythons() -> dict[str, Path]:
-    """A Python of each release from 3.11 on: on the path, or kept by pyenv, of which shims are no use."""
-    root = Path(os.environ.get("PYENV_ROOT", Path.home() / ".pyenv"))
-    folders = [Path(sys.executable).parent, *sorted(root.glob("versions/*/bin"))]
-    folders += [Path(folder) for folder in os.environ.get("PATH", "").split(os.pathsep)]
-    found: dict[str, Path] = {}
-    for folder in folders:
-        for path in folder.glob("python3.*"):
-            release = re.fullmatch(r"python(3\.(\d+))", path.name)
-            if release and (3, int(release[2])) >= OLDEST and folder.name != "shims":
-                found.setdefault(release[1], path)
-    return dict(sorted(found.items(), key=lambda item: int(item[0][2:])))
-
-
-PYTHONS = pythons()
-
-
-def releases(in_ci):
-    """Every Python here. CI runs the one at index `in_ci`, and `./dev soak --all` the others."""
-    chosen = [*PYTHONS][in_ci]
-    return [
-        pytest.param(one, marks=pytest.mark.integration if one == chosen else pytest.mark.soak)
-        for one in PYTHONS
-    ]
 
 
 def built(wheel: Path) -> set[str]:
@@ -95,13 +67,12 @@ def expect_a_suggestion(theirs: Any) -> None:
         assert "there is no option --saga-reprot. Did you mean '--saga-report'?" in ran.stderr
 
 
-@pytest.mark.parametrize("release", releases(in_ci=-1))
-def test_their_tests_pass_with_the_newest_of_all(release: str, theirs: Callable[..., Any]) -> None:
-    repo = theirs(PYTHONS[release], "pytest>=9\n")
+@pytest.mark.integration
+def test_their_tests_pass_with_the_newest_of_all(theirs: Callable[..., Any]) -> None:
+    repo = theirs("")
 
     said = expect_all_as_it_should_be(repo, "-n2", "--saga-coverage")
 
-    assert f"Python {release}." in said
     assert "2 workers [10 items]" in said
     assert re.search(r"^src/inn/naive\.py .* 100%", said, re.MULTILINE), "coverage missed their saga"
     assert "undo code not reached: src/inn/right.py:38\n" in said, "of what the workers measured together"
@@ -130,15 +101,6 @@ TestDesk.settings = settings(max_examples=10, derandomize=True, phases=[Phase.ge
 """
 
 
-def expect_reports_and_options_to_be_validated(theirs):
-    """These go through pydantic, whose version 1 has another API."""
-    merged = theirs.run("sagaproof", "report", "--merge", "reports/saga/report.json", "--json")
-    assert merged.returncode == 1, merged.stderr
-    assert len(json.loads(merged.stdout)["scenarios"]) == len(scenarios(theirs))
-    rejected = theirs.run("pytest", "--saga-faults=9")
-    assert "faults = 9 is not valid" in rejected.stderr
-
-
 NEWS = """
 import httpx
 
@@ -152,11 +114,6 @@ import news
 from sagaproof import explore, observed, write
 
 
-def test_plain(respx_mock):
-    respx_mock.post("https://news.test/members").respond(201)
-    news.subscribe("ada@example.test")
-
-
 @explore(saga=news.subscribe, systems=[observed("https://news.test", writes=[write("POST /members")])])
 def test_explored(respx_mock):
     respx_mock.post("https://news.test/members").respond(201)
@@ -165,103 +122,30 @@ def test_explored(respx_mock):
 
 
 def expect_a_problem_in_every_format(theirs):
-    """The audit and `@explore` print a problem, write it to each kind of file, and read those files again."""
+    """A problem is printed and written to each kind of file, and the report can be read again."""
     (theirs.folder / "news.py").write_text(NEWS, encoding="utf-8")
     (theirs.folder / "test_news.py").write_text(TEST_NEWS, encoding="utf-8")
-    for out, arguments in {
-        "audit": ("--saga-audit", "test_news.py::test_plain"),
-        "explore": ("test_news.py::test_explored",),
-    }.items():
-        command = ("pytest", "--no-cov", *arguments)
-        outputs = (f"--saga-report={out}", f"--saga-junit={out}/junit.xml", f"--saga-markdown={out}/pr.md")
-        for verbosity in ("-q", "-v"):
-            ran = theirs.run(*command, verbosity, *outputs)
-            assert (ran.returncode, ran.stderr) == (1, ""), ran.stdout + ran.stderr
-            assert "ignored-failure" in ran.stdout
-        baseline = f"{out}/baseline.toml"
-        theirs.run(*command, f"--saga-write-baseline={baseline}")
-        for name in ("report.json", "report.html", "console.txt", "junit.xml", "pr.md", "baseline.toml"):
-            assert "ignored-failure" in (theirs.folder / out / name).read_text(encoding="utf-8"), name
+    outputs = ("--saga-report=out", "--saga-junit=out/junit.xml", "--saga-markdown=out/pr.md")
 
-        entries = (theirs.folder / baseline).read_text(encoding="utf-8")
-        (theirs.folder / baseline).write_text(entries.replace('reason = ""', 'reason = "known"'), "utf-8")
-        accepted = theirs.run(*command, f"--saga-baseline={baseline}")
-        assert accepted.returncode == 0, accepted.stdout + accepted.stderr
-        shown = theirs.run("sagaproof", "report", out)
-        assert "ignored-failure" in shown.stdout, shown.stderr
-        compared = theirs.run("sagaproof", "report", "--diff", out, out, "--json")
-        assert json.loads(compared.stdout), compared.stderr
+    ran = theirs.run("pytest", "--no-cov", "test_news.py", *outputs, "--saga-write-baseline=out/known.toml")
+
+    assert ran.stderr == ""
+    assert "ignored-failure" in ran.stdout
+    for name in ("report.json", "report.html", "console.txt", "junit.xml", "pr.md", "known.toml"):
+        assert "ignored-failure" in (theirs.folder / "out" / name).read_text(encoding="utf-8"), name
+    shown = theirs.run("sagaproof", "report", "out")
+    assert "ignored-failure" in shown.stdout, shown.stderr
 
 
-@pytest.mark.parametrize("release", releases(in_ci=0))
-def test_their_tests_pass_with_the_oldest_that_we_allow(
-    release: str, theirs: Callable[..., Any], lowest: Callable[[str], str]
-) -> None:
-    repo = theirs(PYTHONS[release], lowest(release))
-    assert f"pytest=={repo.version('pytest').removesuffix('.0')}\n" in lowest(release)
+@pytest.mark.integration
+def test_their_tests_pass_with_the_oldest_that_we_allow(theirs: Callable[..., Any], floors) -> None:
+    repo = theirs("".join(f"{name}=={version}\n" for name, version in floors.items()))
+    assert Version(repo.version("pytest")) == Version(floors["pytest"])
 
     said = expect_all_as_it_should_be(repo, "--no-cov", "--saga-coverage")
 
     assert "undo code not reached: src/inn/right.py:38\n" in said, "of a measurement of our own"
-    expect_a_suggestion(repo)
-    expect_reports_and_options_to_be_validated(repo)
     expect_a_problem_in_every_format(repo)
-    assert repo.run("sagaproof", "run", "--help").returncode == 0
-
-    # The features that need more say so, and work with the oldest version that they ask for.
     (repo.folder / "tests/test_machine.py").write_text(MACHINE, encoding="utf-8")
-    machine = ("pytest", "--no-cov", "tests/test_machine.py")
-    assert "AgentMachine needs hypothesis>=6.146, but 6." in repo.run(*machine).stdout
-    if repo.version("pydantic").startswith("1."):
-        refused = repo.run("sagaproof", "saga", "list", "sagas.db")
-        assert refused.returncode == 3
-        assert "error: the runtime sagaproof.saga needs pydantic>=2.8, but 1.10." in refused.stderr
-        repo.install("pydantic==2.8.0")
-        expect_a_problem_in_every_format(repo)
-    repo.install("hypothesis==6.146.0", "hypothesis-jsonschema==0.23.1")
-
-    generated = repo.run(*machine)
+    generated = repo.run("pytest", "--no-cov", "tests/test_machine.py")
     assert re.search(r"\d problems? in \d+ runs", generated.stdout), generated.stdout
-    ran = repo.run("sagaproof", "run", "credit-runtime", "--faults=0")
-    assert ran.returncode == 0, ran.stdout + ran.stderr
-
-
-@pytest.mark.integration
-def test_requests_get_faults_with_urllib3_1(theirs):
-    repo = theirs(next(iter(PYTHONS.values())), "")
-    repo.install("urllib3==1.26.20", "requests", "responses")
-    (repo.folder / "news.py").write_text(
-        "import requests\n"
-        "def subscribe(): requests.post('https://news.test/members', timeout=5)\n"
-        "def invite(): return requests.post('https://news.test/invitations', timeout=5).json()['id']\n",
-        encoding="utf-8",
-    )
-    (repo.folder / "test_news.py").write_text(
-        "import news, responses\n"
-        "def test_subscribe():\n"
-        "    with responses.RequestsMock() as mock:\n"
-        "        mock.post('https://news.test/members')\n"
-        "        news.subscribe()\n"
-        "def test_invite():\n"
-        "    with responses.RequestsMock() as mock:\n"
-        "        mock.post('https://news.test/invitations', json={'id': 7})\n"
-        "        assert news.invite() == 7\n",
-        encoding="utf-8",
-    )
-
-    said = repo.run("python", "-m", "pytest", "--no-cov", "--saga-audit", "test_news.py").stdout
-
-    assert "news.post_members.1=503" in said, said
-    assert "1 problem; 1 warning\n2 call sites explored" in said, said
-
-
-@pytest.mark.integration
-def test_their_tests_pass_with_the_last_pytest_8(theirs: Callable[..., Any]) -> None:
-    repo = theirs(next(iter(PYTHONS.values())), "pytest<9\n")
-
-    expect_all_as_it_should_be(repo, "--no-cov")
-
-    assert repo.version("pytest").startswith("8.")
-    expect_a_suggestion(repo)
-    ran = repo.run("sagaproof", "run", "tests/test_refund.py::test_the_right_refund_leaves_nothing")
-    assert ran.returncode == 0, ran.stdout + ran.stderr

@@ -1,4 +1,4 @@
-"""What the wrappers do with every supported release. Each test imports only the framework in its id."""
+"""What the wrappers do with each framework. Each test imports only the framework in its id."""
 
 # ruff: noqa: PLC0415
 
@@ -10,8 +10,10 @@ import httpx
 import pytest
 from hypothesis import seed, settings
 from pydantic import BaseModel
-from tests.frameworks import releases
 from tests.messages import raises_message
+lazy from langchain.agents import create_agent
+lazy from langgraph.types import interrupt
+lazy from mcp.server.mcpserver import MCPServer
 
 from sagaproof import AgentMachine, Answer, Plan, Scenario, Script, ToolCall, agents
 from sagaproof._api.machine_results import RESULTS
@@ -48,7 +50,7 @@ def mail(text: str) -> dict:
 
 def build(framework, model, functions, **options):
     if framework == "langgraph":
-        return releases.create_agent(model, functions, **options)
+        return create_agent(model, functions, **options)
     if framework == "pydantic_ai":
         from pydantic_ai import Agent
 
@@ -64,7 +66,7 @@ def server(kind, functions, **options):
 
         made = FastMCP("test", **options)
     else:
-        made = releases.mcp_server(**options)
+        made = MCPServer("test", log_level=None, **options)
     for function in functions:
         made.tool()(function)
     return made
@@ -209,32 +211,12 @@ def test_langgraph_thread_does_not_depend_on_the_runs_with_another_saver():
 def test_langgraph_interrupts_are_approved():
     from langgraph.checkpoint.memory import MemorySaver
 
-    interrupt = releases.skip_without("langgraph.types", "interrupt")
-
     def asks_first(amount: int) -> dict:
         """Credit the customer if a person agrees."""
         return credit(amount) if interrupt("May I?") is True else {}
 
     agent = agent_with("langgraph", asks_first, mail, checkpointer=MemorySaver())
     history = run(agent, CREDIT._replace(tool="asks_first"), NOTE)
-    assert (history.claim, applied(history)) == ("completed", BOTH)
-
-
-def test_langgraph_wrapper_runs_an_agent_executor():
-    import langchain.agents
-    from langchain_core.prompts import ChatPromptTemplate
-    from langchain_core.tools import tool
-
-    if not hasattr(langchain.agents, "AgentExecutor"):
-        pytest.skip("LangChain 1.0 has no AgentExecutor")
-    prompt = ChatPromptTemplate([("user", "{input}"), ("placeholder", "{agent_scratchpad}")])
-    tools = [tool(credit), tool(mail)]
-
-    def executor(model):
-        agent = langchain.agents.create_tool_calling_agent(model, tools, prompt)
-        return langchain.agents.AgentExecutor(agent=agent, tools=tools)
-
-    history = run(agents.langgraph(executor), CREDIT, NOTE)
     assert (history.claim, applied(history)) == ("completed", BOTH)
 
 
@@ -259,7 +241,7 @@ def test_a_shared_server_enters_its_lifespan_in_each_process(kind):
 
 @pytest.mark.parametrize("kind", SERVERS)
 def test_a_tool_may_send_notifications_and_gets_the_call_id(kind):
-    module = import_module("fastmcp") if kind == "fastmcp" else releases.mcp_server_module()
+    module = import_module("fastmcp" if kind == "fastmcp" else "mcp.server.mcpserver")
     seen = []
 
     async def notify(context: module.Context) -> str:

@@ -5,7 +5,6 @@ import pickle
 import sys
 import time
 from contextlib import asynccontextmanager
-from importlib import metadata
 from typing import Literal
 
 import agents as openai
@@ -25,7 +24,6 @@ from langsmith.utils import tracing_is_enabled
 from mcp.server.mcpserver import MCPServer
 from pydantic import BaseModel
 from tests.messages import raises_message
-from tests.stdlib_patches import patch_for_sagaproof
 
 from sagaproof import AfterRestart, Answer, Plan, Scenario, Script, ToolCall, agents
 from sagaproof._api.subjects import subject_of_scenario
@@ -607,20 +605,12 @@ def test_factory_must_take_the_model(factory):
         agents.langgraph(factory)
 
 
-@pytest.mark.parametrize("version", ["0.4.3", None])
-def test_unsupported_framework_is_explained(monkeypatch, version):
-    def installed(name):
-        if version is None:
-            raise metadata.PackageNotFoundError(name)
-        return version
-
-    patch_for_sagaproof(monkeypatch, metadata, "version", installed)
+def test_broken_framework_is_explained(monkeypatch):
     monkeypatch.delattr(pydantic_ai, "DeferredToolRequests")
     monkeypatch.delitem(sys.modules, "sagaproof._drivers.frameworks.pydantic_ai", raising=False)
     with raises_message(
         UsageError,
-        version or "pydantic-ai-slim",
-        "pip install 'pydantic-ai-slim>=1.0.1'",
+        "pip install 'pydantic-ai-slim>=2.68'",
         varying=r"cannot import .*\)",
     ):
         load.__wrapped__("pydantic_ai")

@@ -8,7 +8,6 @@ from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import replace
 from functools import partial
-from importlib.metadata import version
 from pathlib import Path
 from typing import Any, ClassVar, Final
 from unittest import SkipTest
@@ -46,7 +45,6 @@ from sagaproof._search.settings import Settings
 from sagaproof._search.stages import stages_of
 from sagaproof._search.subject import Subject, runner_of
 from sagaproof._sometimes.protocol import Sometimes
-from sagaproof._versions import require_version
 from sagaproof._wire.vendor import DialectSpec
 from sagaproof.errors import NotInjected, SagaproofError, UsageError
 
@@ -54,9 +52,6 @@ __all__ = ["PROFILES", "AgentMachine", "close_unfinished_machine"]
 
 
 register()
-
-_OLDEST: Final = {"hypothesis": "6.146", "hypothesis-jsonschema": "0.23.1"}
-"""The minimum version for generating examples. The rest of sagaproof installs beside older versions."""
 
 _SESSION: Final[ContextVar[Session | None]] = ContextVar("machine_session", default=None)
 """The session of the machine that `AgentMachine.run` is running."""
@@ -303,8 +298,6 @@ class AgentMachine(AgentRules):
     @classmethod
     @contextmanager
     def _new_session(cls) -> Iterator[Session]:
-        for library, oldest in _OLDEST.items():
-            require_version("AgentMachine", library, version(library), oldest)
         with cls._levels(stages_of) as levels:
             trials = levels[-1]
             for text in (*trials.subject.warnings, *option_warnings(cls.options)):

@@ -91,9 +91,7 @@ class _CopyHooks:
 
     def __init__(self, copy: pytest.Item) -> None:
         self._hooks = copy.session.gethookproxy(copy.path)
-        # Older versions of pytest finish a fixture again with each wider one that it depends on. The copy
-        # has been emptied by then.
-        self._failed = vars(copy).get("stash", pytest.Stash()).setdefault(_FAILED_SUBTESTS, [])
+        self._failed = copy.stash.setdefault(_FAILED_SUBTESTS, [])
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._hooks, name)

@@ -2,7 +2,6 @@
 
 import functools
 import inspect
-import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -37,7 +36,7 @@ from sagaproof._search.subject import Subject
 from sagaproof._signatures import signature_of
 from sagaproof._sometimes import catalogue as states
 from sagaproof._sometimes.protocol import Sometimes
-from sagaproof._versions import require_version
+from sagaproof._versions import require_supported
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
 
@@ -74,7 +73,7 @@ def subject_of_test(
         host = hosted = HostedBody(body, runs)
         driver = _driver(exploration, functools.wraps(body)(lambda _: hosted.call_body()))
     elif isinstance(saga, WorkflowClass):
-        require_version("saga= with a workflow", "temporalio", sys.modules["temporalio"].__version__, "1.7")
+        require_supported("temporalio")
         from sagaproof._drivers.engines.temporal.hosted import HostedWorkflow  # noqa: PLC0415  # imports the SDK
 
         host = HostedWorkflow(body, runs, saga, claim)

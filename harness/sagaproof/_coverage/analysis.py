@@ -10,7 +10,6 @@ from typing import Any, Final, NamedTuple
 from coverage import Coverage
 from coverage.exceptions import CoverageException
 
-from sagaproof._coverage.measurement import close_data
 from sagaproof._coverage.recording import Hits, Sites
 from sagaproof._coverage.results import Branch, CodeFound, UndoFunction
 
@@ -194,7 +193,7 @@ def _judged(ran: Mapping[str, Hits], *, branch: bool) -> dict[str, dict[str, Any
     try:
         files = _reported(judge, ran, branch=branch)
     finally:
-        close_data(judge.get_data())
+        judge.get_data().close(force=True)
     resolved = {str(Path(file).resolve()): file for file in ran}
     by_path = {str(Path(name).resolve()): found for name, found in files.items()}  # possibly relative
     return {resolved[path]: found for path, found in by_path.items() if path in resolved}

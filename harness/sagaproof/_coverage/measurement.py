@@ -5,13 +5,11 @@ campaign and is handed back afterwards. Its own data, contexts and reports are u
 """
 
 from collections.abc import Collection, Mapping
-from contextlib import suppress
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Final, Protocol, Self
 
 from coverage import Coverage, CoverageData
-from coverage.exceptions import ConfigError
 
 from sagaproof.errors import InternalError, UsageError
 
@@ -46,16 +44,6 @@ def collector_of(measuring: Coverage) -> Collector:
             advice="Set COVERAGE_CORE=ctrace, or core = 'ctrace' under [tool.coverage.run].",
         )
     return collector
-
-
-def close_data(data: CoverageData) -> None:
-    """Close a database in memory, of which Python 3.13 would warn."""
-    if hasattr(data, "close"):
-        data.close(force=True)
-        return
-    for database in data._dbs.values():  # noqa: SLF001  # coverage.py before 7.10.6 never closes it
-        if database.con is not None:
-            database.con.close()
 
 
 class Sink(CoverageData):
@@ -130,7 +118,7 @@ class Measurement:
         if self._own is not None:
             self._own.stop()
             if self._theirs is not None:
-                close_data(self._theirs)
+                self._theirs.close(force=True)
 
     def _hand_over(self, collector: Collector) -> None:
         if collector.branch:
@@ -173,6 +161,5 @@ class Measurement:
 def _own() -> Coverage:
     """Create a measurement that writes no file and omits sagaproof."""
     own = Coverage(data_file=None, branch=True, config_file=False, omit=_OURS, check_preimported=False)
-    with suppress(ConfigError):  # older versions lack this option, and default to the right core
-        own.set_option("run:core", "ctrace" if find_spec("coverage.tracer") else "pytrace")
+    own.set_option("run:core", "ctrace" if find_spec("coverage.tracer") else "pytrace")
     return own

@@ -26,6 +26,7 @@ from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
 from sagaproof._sandbox.patching import Patches, require
 from sagaproof._signatures import signature_of
+from sagaproof._versions import require_supported
 from sagaproof.errors import UsageError
 
 _HOSTNAME: Final = "celery@sagaproof"
@@ -40,6 +41,7 @@ class CeleryTask:
 
     def resolve(self) -> Any:
         """Return the task itself. Raises `UsageError`."""
+        require_supported("celery")
         found, base = self.given, import_module("celery").Task
         while issubclass(type(found), import_module("celery.local").Proxy):
             found = require(found, "_get_current_object")()
@@ -142,9 +144,7 @@ def _has_pool_processes(task: Any) -> bool:
 
 
 def _retries_lost_process(task: Any) -> bool:
-    # Older versions of Celery keep an unknown option as an attribute, but ignore it.
-    is_supported = hasattr(import_module("celery").Task, "retry_on_worker_lost")
-    return is_supported and bool(task.retry_on_worker_lost) and _has_pool_processes(task)
+    return bool(task.retry_on_worker_lost) and _has_pool_processes(task)
 
 
 def _survives_crash(task: Any, retries: int) -> bool:

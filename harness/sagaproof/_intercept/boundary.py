@@ -8,6 +8,7 @@ from typing import Any, Final, cast
 
 from sagaproof._inject.gate import Gate
 from sagaproof._sandbox.interrupts import SagaStopped
+from sagaproof._versions import OldLibrary
 from sagaproof._world.own_errors import internal_error, is_own_bug
 from sagaproof.errors import InternalError
 
@@ -21,7 +22,7 @@ def stopping_at_own_errors(gate: Gate) -> Iterator[None]:
     try:
         yield
     except SagaStopped:  # from a call outside the saga, as in an invariant
-        if isinstance(gate.world.error, InternalError):
+        if isinstance(gate.world.error, InternalError | OldLibrary):
             raise gate.world.error from gate.world.error.__cause__
         raise
     finally:
@@ -52,7 +53,7 @@ def guarded[Function: Callable[..., Any]](function: Function) -> Function:
 
 
 def _stop_if_own(error: Exception) -> None:
-    if not isinstance(error, InternalError):
+    if not isinstance(error, InternalError | OldLibrary):
         if not is_own_bug(error):
             return
         error = internal_error(error)

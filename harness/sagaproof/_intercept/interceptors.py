@@ -12,6 +12,7 @@ from sagaproof._intercept.boundary import guarded
 from sagaproof._intercept.forwarding import is_exempt
 from sagaproof._sandbox.finalizers import watching_finalizers
 from sagaproof._sandbox.patching import Around, ImportWatcher, Patches
+from sagaproof._versions import require_supported
 from sagaproof._wire.messages import SMTP, Outcome, Request, Target
 from sagaproof.errors import UsageError
 
@@ -37,6 +38,9 @@ _INTERCEPTORS: Final = {
     "ssl": "certificates",
 }
 """For each library, the module of `clients` whose `install(library, stack)` intercepts it."""
+
+_CHECKED_ON_IMPORT: Final = ("aiohttp", "aiosmtplib", "botocore", "django", "freezegun", "psycopg", "urllib3")
+"""The libraries whose old versions could bypass a patch, or break on one."""
 
 _guarded: Final = cache(guarded)
 """`Patches` recognizes its own wrapper by the function, so each gets only one guard."""
@@ -116,6 +120,7 @@ def intercepting(
         def install(library: ModuleType) -> None:
             import_module(f"{__package__}.clients.{_INTERCEPTORS[library.__name__]}").install(library, stack)
 
+        stack.enter_context(ImportWatcher(_CHECKED_ON_IMPORT, _check_version))
         stack.enter_context(watching_finalizers())
         stack.callback(PATCHES.restore)
         stack.enter_context(ImportWatcher(list(_INTERCEPTORS), install))
@@ -128,6 +133,11 @@ def intercepting(
         _on_conflict.extend(filter(None, [on_conflict]))
         stack.callback(_on_conflict.clear)
         yield
+
+
+@guarded
+def _check_version(library: ModuleType) -> None:
+    require_supported(library.__name__)
 
 
 def is_active() -> bool:

@@ -7,8 +7,7 @@ from typing import Any, Final
 from sagaproof._input import parse_json
 from sagaproof._report.schema import SCHEMA, Report
 from sagaproof._report.version_2 import with_notices
-from sagaproof._validation import VERSION, ValidationError, first_error
-from sagaproof._versions import require_version
+from sagaproof._validation import ValidationError, first_error
 from sagaproof.errors import UsageError
 
 _FAMILY: Final = "sagaproof-report/"
@@ -26,7 +25,6 @@ def as_json(report: Report) -> str:
 
 def json_schema() -> dict[str, Any]:
     """Return the JSON schema that is published as `report.schema.json`."""
-    require_version("the JSON schema of reports", "pydantic", VERSION, "2.5")
     found = Report.model_json_schema(by_alias=True, mode="serialization")
     return {"$schema": "https://json-schema.org/draft/2020-12/schema", "$id": SCHEMA, **found}
 

@@ -185,7 +185,7 @@ class Bypasses:
     def _site(self, frame: FrameType) -> str | None:
         """Return the user's line that leads to a frame; empty if its I/O is no bypass, None if neither.
 
-        A library may do the work of a call in a task or a job, as `asyncio.wait_for` does before Python 3.12.
+        A library may do the work of a call in a task or a job.
         Such work belongs to the code that started it.
         """
         site = ""

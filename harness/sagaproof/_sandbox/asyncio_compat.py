@@ -49,7 +49,6 @@ def running_loop() -> asyncio.AbstractEventLoop | None:
 
 
 def _set_current_task(loop: asyncio.AbstractEventLoop, task: asyncio.Task[Any] | None) -> None:
-    # Python 3.11 keeps a current task for each loop, so there it is not in the way of another loop.
     require(asyncio.tasks, "_swap_current_task")(loop, task)
 
 

@@ -1,12 +1,10 @@
 """Locate the user's code in a stack or a task: the site of a call, a hang or a wait."""
 
 import asyncio
-import gc
 import linecache
 import os
 import sys
 import sysconfig
-import threading
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from io import FileIO
@@ -153,22 +151,9 @@ def place(frame: FrameType) -> str:
     return f"{frame.f_code.co_filename}:{frame.f_lineno}"
 
 
-_reading_stacks: Final[dict[int, threading.RLock]] = {}
-"""A lock by process id, since a fork may inherit one that is held. A signal handler may take it again."""
-
-
 def stacks() -> dict[int, FrameType]:
     """The innermost frame of each thread, by ident: also of threads that `threading` does not know."""
-    # CPython 3.11 can deadlock if it collects garbage during this call (python/cpython#106883). Without the
-    # lock, one thread could enable the collector during another's call, or leave it disabled for good.
-    with _reading_stacks.setdefault(os.getpid(), threading.RLock()):
-        collects = gc.isenabled()
-        try:
-            gc.disable()
-            return sys._current_frames()  # noqa: SLF001  # documented, in spite of its name
-        finally:
-            if collects:
-                gc.enable()
+    return sys._current_frames()  # noqa: SLF001  # documented, in spite of its name
 
 
 def is_in_foreign_module(frame: FrameType) -> bool:

@@ -2,7 +2,7 @@
 
 The collector starts at any allocation, also inside one of our hooks. What a finalizer then does belongs to no
 run: its moment differs between runs, and the object may be left from an earlier one. A hook that handled it
-would also be entered twice, which `ast.parse` does not survive on early releases of Python 3.11.
+would also be entered twice.
 """
 
 import gc

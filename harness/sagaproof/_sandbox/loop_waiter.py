@@ -170,7 +170,7 @@ class LoopWaiter(ABC):
     def _has_exiting_workers(self) -> bool:
         """Whether the default executor is about to finish its shutdown.
 
-        Its workers look idle until they are gone. Since Python 3.12, `asyncio.run` limits the shutdown with a
+        Its workers look idle until they are gone. `asyncio.run` limits the shutdown with a
         timer, to which time must not jump.
         """
         return self._shutdown is not None and not self._shutdown.done() and not self._executor_jobs()

@@ -268,7 +268,7 @@ class _JobFuture(Future[Any]):
             self.done()
 
     def _get_snapshot(self) -> Any:
-        """From Python 3.15 on, asyncio reads the outcome here, and calls neither `result` nor `exception`."""
+        """Here asyncio reads the outcome. It calls neither `result` nor `exception`."""
         self.done()
         return vars(Future)["_get_snapshot"](self)
 

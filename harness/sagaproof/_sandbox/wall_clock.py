@@ -57,13 +57,12 @@ def patch_freezegun(patches: ExitStack, wall_ns: Callable[[], int | None]) -> bo
             return tick(factory)
         return factory.time_to_freeze + timedelta(seconds=0 if now is None else now / 1e9 - START)
 
-    replacements: list[tuple[Any, str, Any]] = [(api.TickingDateTimeFactory, "__call__", virtual_tick)]
-    if hasattr(api, "fake_monotonic"):  # early versions leave the monotonic clocks alone
-        seconds, nanoseconds = require(api, "_get_fake_monotonic"), require(api, "_get_fake_monotonic_ns")
-        replacements += [
-            (api, "_get_fake_monotonic", lambda: seconds() + elapsed()),
-            (api, "_get_fake_monotonic_ns", lambda: nanoseconds() + round(elapsed() * 1e9)),
-        ]
+    seconds, nanoseconds = require(api, "_get_fake_monotonic"), require(api, "_get_fake_monotonic_ns")
+    replacements: list[tuple[Any, str, Any]] = [
+        (api.TickingDateTimeFactory, "__call__", virtual_tick),
+        (api, "_get_fake_monotonic", lambda: seconds() + elapsed()),
+        (api, "_get_fake_monotonic_ns", lambda: nanoseconds() + round(elapsed() * 1e9)),
+    ]
     for owner, name, replacement in replacements:
         patches.callback(setattr, owner, name, getattr(owner, name))
         setattr(owner, name, replacement)

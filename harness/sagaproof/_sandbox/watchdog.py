@@ -1,6 +1,5 @@
 """Stop a run that takes too long in real time, and record its real waits."""
 
-import re
 import signal
 import sys
 import threading
@@ -90,17 +89,8 @@ class ThreadAlarm:
         self._thread.join()
 
     def _run(self) -> None:
-        # Under a tracer, CPython 3.11 enters no function while another thread has an exception pending.
-        sys.settrace(None)
-        sys.setprofile(None)
         while not self._ended.wait(self._every_s):
             self._tick(None)
-
-
-def _breaks_on_signals() -> bool:
-    """Whether a loaded library fails if a signal arrives while it waits, as psycopg does before 3.1.13."""
-    version = str(getattr(sys.modules.get("psycopg"), "__version__", ""))
-    return () < tuple(map(int, re.findall(r"\d+", version)[:3])) < (3, 1, 13)
 
 
 _ASLEEP: Final = 0.2
@@ -232,7 +222,7 @@ class Watchdog:
         """The duration of the longest run that has ended by itself."""
 
     def __enter__(self) -> Self:
-        self._start_alarm(with_signal=SignalAlarm.is_free() and not _breaks_on_signals())
+        self._start_alarm(with_signal=SignalAlarm.is_free())
         return self
 
     def _start_alarm(self, *, with_signal: bool) -> None:
@@ -318,8 +308,7 @@ class Watchdog:
         elif was_running:
             self._longest_s = max(self._longest_s, real_time.monotonic() - self._begun)
         if self._strikes and self._thread == get_ident():
-            # A pending stop arrives here at the latest. Withdrawing it would leave CPython 3.11 with a
-            # flag that is never cleared: slow from then on, and in an endless loop under a tracer.
+            # A pending stop arrives here at the latest.
             for _ in range(2):
                 pass
             self._insistence.disarm()

@@ -5,7 +5,6 @@ import json
 from collections.abc import AsyncIterator, Collection, Iterable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
-from importlib import metadata
 from typing import Any, Final
 from uuid import uuid4
 
@@ -22,14 +21,6 @@ from sagaproof.saga.errors import SagaMisuse, ToolMistake
 from sagaproof.saga.runtime import Saga
 from sagaproof.saga.tool import EffectClass, Tool
 
-OLDEST: Final = {
-    "langgraph": {"langchain-core": "0.3.51", "langgraph": "0.3.29"},
-    "mcp": {"mcp": "1.4.1"},
-    "openai-agents": {"openai-agents": "0.2.11"},
-    "pydantic-ai": {"pydantic-ai-slim": "1.0.1"},
-}
-"""For each extra, the oldest tested version of its distributions. It is advice: no version is compared."""
-
 _TURN_WINDOW_S: Final = 0.05
 """How long a write waits for the other calls of its turn, if the framework does not list them."""
 
@@ -38,32 +29,6 @@ _ENDINGS: Final = {
     Status.COMPENSATED: "The task was given up, and its changes were undone.",
     Status.ESCALATED: "The task was handed to a person. Some of its changes may remain.",
 }
-
-
-@contextmanager
-def requires(extra: str, user: str = "this adapter") -> Iterator[None]:
-    """Guard the imports of a framework, and the checks for its features, which raise `ImportError`.
-
-    The error is raised again with the installed versions and the command that installs suitable ones.
-    """
-    try:
-        yield
-    except ImportError as error:
-        installed = {name: _installed_version(name) for name in OLDEST[extra]}
-        wanted = " ".join(f"'{name}>={version}'" for name, version in OLDEST[extra].items())
-        if missing := [name for name, version in installed.items() if version is None]:
-            raise ModuleNotFoundError(
-                f"{user} needs {missing[0]}, which is not installed. Run: pip install {wanted}"
-            ) from error
-        found = " and ".join(f"{name} {version}" for name, version in installed.items())
-        raise ImportError(f"{user} cannot use {found}: {error}. Run: pip install {wanted}") from error
-
-
-def _installed_version(distribution: str) -> str | None:
-    try:
-        return metadata.version(distribution)
-    except metadata.PackageNotFoundError:
-        return None
 
 
 def give_up(reason: str) -> None:

@@ -4,26 +4,23 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Annotated, Any, Final
 
-from sagaproof.saga._adapter import Adapter, requires
-from sagaproof.saga._pydantic import BaseModel
+from sagaproof.saga._adapter import Adapter
 from sagaproof.saga._tools.control_flow import is_parent_command
 from sagaproof.saga._tools.result import Result
 from sagaproof.saga._turns import Request, Turn, add_result
+from sagaproof.saga._versions import requires
 from sagaproof.saga.aio import AsyncSaga
 from sagaproof.saga.errors import SagaMisuse
 from sagaproof.saga.journal import JournalError
 from sagaproof.saga.runtime import Saga
 from sagaproof.saga.tool import Tool
 
-with requires("langgraph"):
+with requires(__name__, "langchain_core", "langgraph"):
     from langchain_core.messages import AIMessage, HumanMessage, ToolMessage
     from langchain_core.runnables import ensure_config
     from langchain_core.tools import BaseTool, StructuredTool
     from langgraph.errors import GraphBubbleUp
     from langgraph.prebuilt import InjectedState
-
-    if "dict" not in str(StructuredTool.model_fields["args_schema"].annotation):
-        raise ImportError("its tools do not accept a JSON Schema")
 
 __all__ = ["tools"]
 
@@ -51,19 +48,11 @@ class _FatalJournalError(JournalError, GraphBubbleUp):
 
 
 class _FatalMisuse(SagaMisuse, GraphBubbleUp):
-    """The same for a mistake in the application, which `ToolNode` passes to the model before 1.0."""
-
-
-class _Injected(BaseModel):
-    sagaproof_state: _State = None
+    """The same for a mistake in the application."""
 
 
 class _SagaTool(StructuredTool):
     """Passes the arguments as one value, so that names such as `config` do not clash with LangChain's."""
-
-    def get_input_schema(self, config: Any = None) -> type[BaseModel]:  # noqa: ARG002
-        """Tell `ToolNode` what to inject. Before LangGraph 1.0, it does not look at the function."""
-        return _Injected
 
     def _to_args_and_kwargs(
         self, tool_input: str | dict[str, Any], tool_call_id: str | None

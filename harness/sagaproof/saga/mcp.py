@@ -12,20 +12,17 @@ from weakref import WeakSet, WeakValueDictionary
 from sagaproof.saga._adapter import FINISH, GIVE_UP, Adapter, offered_tools
 from sagaproof.saga._engine.ports import is_async
 from sagaproof.saga._journal.keys import id_problem
-from sagaproof.saga._mcp_sdk import (
-    Context,
-    MCPServer,
-    ServerWithOwnTools,
-    protocol_error,
-    request_meta,
-    types,
-)
 from sagaproof.saga._turns import Request, Turn
+from sagaproof.saga._versions import requires
 from sagaproof.saga.aio import AsyncRuntime, AsyncSaga
 from sagaproof.saga.errors import SagaMisuse
 from sagaproof.saga.journal import JournalError, Leased
 from sagaproof.saga.runtime import Runtime, Saga
 from sagaproof.saga.tool import EffectClass, Tool
+
+with requires(__name__, "mcp"):
+    from mcp import MCPError, types
+    from mcp.server.mcpserver import Context, MCPServer
 
 __all__ = ["server"]
 
@@ -56,7 +53,7 @@ def server(
             By default each request names its saga in `_meta["sagaproof/saga"]`.
         deduplicate: Return the recorded result for a compensable or irreversible call that has the same
             arguments as a successful one of its saga, whatever its call id.
-        options: Passed to `MCPServer`, or to `FastMCP` in `mcp` 1.x, such as `name` and `instructions`.
+        options: Passed to `MCPServer`, such as `name` and `instructions`.
 
     Raises:
         ToolMistake: If one of the runtime's tools is named `give_up` or `finish`.
@@ -67,7 +64,7 @@ def server(
     return _SagaServer(runtime, saga, options, deduplicate=deduplicate)
 
 
-class _SagaServer(ServerWithOwnTools):
+class _SagaServer(MCPServer[Any]):
     """Adds a runtime's tools to those that are registered in the usual way."""
 
     def __init__(
@@ -93,15 +90,13 @@ class _SagaServer(ServerWithOwnTools):
         listed = [_describe(tool) for tool in self._saga_tools.values()]
         return listed + [tool for tool in await super().list_tools() if tool.name not in self._saga_tools]
 
-    def is_own_tool(self, name: str) -> bool:
-        """Return whether a call of a tool goes through a saga."""
-        return name in self._saga_tools
-
-    async def call_own_tool(
-        self, name: str, arguments: dict[str, Any], context: Context[Any, Any] | None
-    ) -> types.CallToolResult:
-        """Execute a call on the saga of its request."""
-        meta = request_meta(context)
+    async def call_tool(
+        self, name: str, arguments: dict[str, Any], context: Context[Any, Any] | None = None
+    ) -> types.CallToolResult | types.InputRequiredResult:
+        """Execute a call of the runtime's tools on the saga of its request, and any other as usual."""
+        if name not in self._saga_tools:
+            return await super().call_tool(name, arguments, context)
+        meta: Mapping[str, Any] = {} if context is None else context.request_context.meta or {}
         saga = self._saga_id(context, meta)
         call_id = None if meta.get(_CALL_ID) is None else _valid_id(meta[_CALL_ID], f"_meta[{_CALL_ID!r}]")
         turn = _turn(Request(call_id, name, arguments), meta.get(_TURN))
@@ -112,13 +107,12 @@ class _SagaServer(ServerWithOwnTools):
             self._running.pop(saga, None)  # the next request resumes it from the journal
             _LOG.exception("the saga %r cannot continue", saga)
             message = f"the saga {saga!r} cannot continue ({type(error).__name__}); see the server's log"
-            raise protocol_error(types.INTERNAL_ERROR, message) from error
+            raise MCPError(types.INTERNAL_ERROR, message) from error
         finally:
             self._stop_driving(self._running.get(saga))
         if adapter.saga.ending is not None:
             self._running.pop(saga, None)
-        content = [{"type": "text", "text": result.text}]
-        return types.CallToolResult.model_validate({"content": content, "isError": not result.ok})
+        return types.CallToolResult(content=[types.TextContent(text=result.text)], is_error=not result.ok)
 
     def _saga_id(self, context: Context[Any, Any] | None, meta: Mapping[str, Any]) -> str:
         if isinstance(self._saga, str):
@@ -126,7 +120,7 @@ class _SagaServer(ServerWithOwnTools):
         if self._saga is not None and context is not None:
             return _valid_id(self._saga(context), "the saga id of this request")
         if _SAGA_ID not in meta:
-            raise protocol_error(
+            raise MCPError(
                 types.INVALID_PARAMS,
                 f"the request names no saga. Send its id in _meta[{_SAGA_ID!r}], or pass saga= to server()",
             )
@@ -182,14 +176,11 @@ def _turn(request: Request, name: object) -> Turn | None:
 
 
 def _describe(tool: Tool) -> types.Tool:
-    """Use the names of the protocol, which all versions of the SDK accept."""
-    return types.Tool.model_validate(
-        {
-            "name": tool.name,
-            "description": tool.description,
-            "inputSchema": tool.json_schema(),
-            "annotations": {"readOnlyHint": tool.cls is EffectClass.READ},
-        }
+    return types.Tool(
+        name=tool.name,
+        description=tool.description,
+        input_schema=tool.json_schema(),
+        annotations=types.ToolAnnotations(read_only_hint=tool.cls is EffectClass.READ),
     )
 
 
@@ -201,7 +192,5 @@ async def _run(method: Callable[..., Any], *args: Any) -> Any:
 def _valid_id(value: object, place: str) -> str:
     problem = id_problem(value) if isinstance(value, str) else "it is not a string"
     if problem is not None:
-        raise protocol_error(
-            types.INVALID_PARAMS, f"{place} is {value!r}, which is not a valid id: {problem}"
-        )
+        raise MCPError(types.INVALID_PARAMS, f"{place} is {value!r}, which is not a valid id: {problem}")
     return str(value)

@@ -3,14 +3,15 @@
 from collections.abc import Mapping
 from typing import Any
 
-from sagaproof.saga._adapter import Adapter, parse_arguments, requires
+from sagaproof.saga._adapter import Adapter, parse_arguments
 from sagaproof.saga._turns import Request, Turn, add_result
+from sagaproof.saga._versions import requires
 from sagaproof.saga.aio import AsyncSaga
 from sagaproof.saga.journal import JournalError
 from sagaproof.saga.runtime import Saga
 from sagaproof.saga.tool import Tool
 
-with requires("openai-agents"):
+with requires(__name__, "agents"):
     from agents import AgentsException, FunctionTool, UserError
     from agents import Tool as AgentTool
     from agents.tool_context import ToolContext
@@ -50,10 +51,10 @@ def _convert(adapter: Adapter, tool: Tool) -> FunctionTool:
 
 
 def _turn(context: ToolContext[Any], request: Request) -> Turn:
-    """Describe a turn by the input of its run, which old releases do not show, and its model request."""
+    """Describe a turn by the input of its run and its model request."""
     earlier: list[Request] = []
     prompts: list[object] = []
-    for item in getattr(context, "turn_input", ()):
+    for item in context.turn_input:
         if not isinstance(item, Mapping):
             continue
         if item.get("role") == "user":

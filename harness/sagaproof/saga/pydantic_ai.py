@@ -3,14 +3,15 @@
 from contextvars import ContextVar
 from typing import Any, Final
 
-from sagaproof.saga._adapter import Adapter, parse_arguments, requires
+from sagaproof.saga._adapter import Adapter, parse_arguments
 from sagaproof.saga._turns import Request, Turn, add_result
+from sagaproof.saga._versions import requires
 from sagaproof.saga.aio import AsyncSaga
 from sagaproof.saga.errors import SagaMisuse
 from sagaproof.saga.runtime import Saga
 from sagaproof.saga.tool import Tool
 
-with requires("pydantic-ai"):
+with requires(__name__, "pydantic_ai"):
     from pydantic_ai import RunContext
     from pydantic_ai import Tool as AgentTool
     from pydantic_ai.messages import ModelResponse, ToolCallPart, ToolReturnPart, UserPromptPart

@@ -186,7 +186,6 @@ def _value_span(text: str, field: re.Match[str], *, in_query: bool) -> tuple[int
 
 
 def _closing_quote(text: str, start: int, mark: str) -> int:
-    # A single pattern would need a lookahead inside `*+`, which Python 3.11.2 matches past the quote.
     closing_or_escape = re.compile(rf"(?P<closing>{re.escape(mark)})|\\.", re.DOTALL)
     for found in closing_or_escape.finditer(text, start):
         if found["closing"]:

@@ -1,17 +1,13 @@
 """The place of a call is a line of the user's, however many libraries lie in between."""
 
-import gc
 import json
 import sys
 import sysconfig
-import threading
 
-import pytest
 import tenacity
-from tests.stdlib_patches import patch_for_sagaproof
 
 import _sagaproof_pytest
-from sagaproof._sandbox.call_sites import caller_site, is_foreign, stacks
+from sagaproof._sandbox.call_sites import caller_site, is_foreign
 
 
 def here() -> str:
@@ -72,36 +68,6 @@ def test_the_caller_of_a_helper_is_found_through_a_retry_decorator():
 
     inner, outer = (int(place.rpartition(":")[2]) for place in helper().split(" < "))
     assert outer == inner + 2
-
-
-@pytest.mark.parametrize("collects", [True, False])
-def test_stacks_are_read_without_garbage_collection_which_is_then_as_before(monkeypatch, collects):
-    patch_for_sagaproof(monkeypatch, sys, "_current_frames", lambda: {"collects": gc.isenabled()})
-    (gc.enable if collects else gc.disable)()
-    try:
-        assert (stacks(), gc.isenabled()) == ({"collects": False}, collects)
-    finally:
-        gc.enable()
-
-
-def test_one_thread_does_not_enable_garbage_collection_while_another_reads_stacks(monkeypatch):
-    second_is_reading, first_is_done, seen = threading.Event(), threading.Event(), []
-    second = threading.Thread(target=stacks)
-
-    def read():
-        if threading.current_thread() is second:
-            second_is_reading.set()
-            first_is_done.wait(30)
-        else:
-            second.start()
-            second_is_reading.wait(0.1)  # in vain, if the second has to wait for the first
-        seen.append(gc.isenabled())
-
-    patch_for_sagaproof(monkeypatch, sys, "_current_frames", read)
-    stacks()
-    first_is_done.set()
-    second.join()
-    assert (seen, gc.isenabled()) == ([False, False], True)
 
 
 def test_the_script_of_an_installed_command_is_no_call_site():

@@ -5,7 +5,8 @@ import json
 from collections import defaultdict
 
 import pytest
-from tests.frameworks.releases import create_agent, saga_client, text_of
+from tests.saga.frameworks.mcp_support import saga_client, text_of
+lazy from langchain.agents import create_agent
 
 from sagaproof.saga import AsyncRuntime, CallableDesk, JournalError, NotApplied, Runtime, SqliteJournal, Tool
 

@@ -4,8 +4,8 @@ import asyncio
 import threading
 
 import pytest
-from tests.frameworks.releases import mcp_error, pydantic_ai_cancels_tools
 from tests.messages import assert_message, raises_message
+lazy from mcp import MCPError
 
 from sagaproof.saga import AsyncRuntime, Decision, JournalError, NotApplied, Tool, ToolMistake
 
@@ -106,7 +106,7 @@ async def test_arguments_may_have_the_names_that_frameworks_use(agent, shop):
 async def test_a_journal_error_stops_the_agent(agent, runtime, shop):
     shop.hooks["charge"] = lambda: setattr(shop.journal, "is_broken", True)
     with (
-        pytest.RaisesGroup(mcp_error(), flatten_subgroups=True)
+        pytest.RaisesGroup(MCPError, flatten_subgroups=True)
         if "mcp" in agent.__name__
         else pytest.raises(JournalError)
     ):
@@ -134,8 +134,6 @@ async def test_a_call_waits_for_approval_across_runs(agent, shop):
 
 
 async def test_a_cancelled_call_is_compensated(agent, shop):
-    if "pydantic_ai" in agent.__name__ and not await pydantic_ai_cancels_tools():
-        pytest.skip("needs the cancellation of running tools")
     sent = asyncio.Event()
 
     async def hang(*, key: str):

@@ -5,8 +5,10 @@
 import asyncio
 
 import pytest
-from tests.frameworks.releases import create_agent, mcp_error, saga_client, skip_without
 from tests.messages import assert_message, raises_message
+from tests.saga.frameworks.mcp_support import saga_client
+lazy from langchain.agents import create_agent
+lazy from mcp import MCPError, UrlElicitationRequiredError
 
 from sagaproof.saga import ABSENT, Found, NotApplied, Retry, Runtime, SagaMisuse, Tool
 
@@ -264,17 +266,16 @@ def test_a_tripwire_stops_the_run(agent, shop):
 
 @pytest.mark.asyncio
 async def test_an_mcp_call_is_resumed_after_an_elicitation(shop):
-    required = skip_without("mcp", "UrlElicitationRequiredError")
 
     def pay(*, key):
         shop.log.append(key)
         if len(shop.log) == 1:
-            raise required([], "Sign in first.")
+            raise UrlElicitationRequiredError([], "Sign in first.")
 
     declare(shop, pay)
     runtime = shop.runtime()
     async with saga_client(runtime, "order") as client:
-        with pytest.raises(mcp_error(), match="Sign in first"):
+        with pytest.raises(MCPError, match="Sign in first"):
             await client.call_tool("pay", {})
         await client.call_tool("pay", {})
         await client.call_tool("finish", {})

@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from tests.frameworks.releases import saga_client, text_of
+from tests.saga.frameworks.mcp_support import saga_client, text_of
 
 pytestmark = [pytest.mark.integration, pytest.mark.asyncio]
 

@@ -5,8 +5,10 @@
 import asyncio
 
 import pytest
-from tests.frameworks.releases import create_agent, mcp_error, saga_client
 from tests.messages import assert_message
+from tests.saga.frameworks.mcp_support import saga_client
+lazy from langchain.agents import create_agent
+lazy from mcp import MCPError
 
 from sagaproof.saga import Decision, Runtime
 from sagaproof.saga._adapter import Adapter
@@ -181,6 +183,6 @@ async def test_an_mcp_request_names_its_turn(runtime, shop):
     async with saga_client(runtime, "order") as client:
         for turn in (0, 0, 1, "last", 1):
             await client.call_tool(*FIVE[1:], meta={"sagaproof/call_id": "0", "sagaproof/turn": turn})
-        with pytest.raises(mcp_error(), match=r"turn'\] is \[\]"):
+        with pytest.raises(MCPError, match=r"turn'\] is \[\]"):
             await client.call_tool(*FIVE[1:], meta={"sagaproof/turn": []})
     assert shop.log == ["charge 5"] * 3

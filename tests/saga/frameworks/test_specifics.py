@@ -3,13 +3,13 @@
 # ruff: noqa: PLC0415
 
 import asyncio
-import inspect
 from contextlib import asynccontextmanager
 from typing import Annotated, TypedDict
 
 import pytest
-from tests.frameworks.releases import mcp_error, quiet_server_options, saga_client, skip_without, text_of
 from tests.messages import assert_message, raises_message
+from tests.saga.frameworks.mcp_support import saga_client, text_of
+lazy from mcp import MCPError
 
 from sagaproof.saga import JournalError, Runtime, SagaMisuse, Tool
 
@@ -56,7 +56,6 @@ def test_handle_tool_errors_does_not_hide_a_journal_error(shop, scripted_chat_mo
 
 
 def test_retry_middleware_does_not_hide_a_journal_error(shop, scripted_chat_model):
-    skip_without("langchain.agents", "middleware")
     from langchain.agents import create_agent
     from langchain.agents.middleware import ToolRetryMiddleware
 
@@ -85,7 +84,6 @@ def test_a_langchain_tool_can_be_invoked_without_a_graph(shop):
 
 
 def test_a_graph_that_resumes_from_its_checkpoint_repeats_no_effect(shop, scripted_chat_model):
-    skip_without("langchain.agents", "middleware")
     from langchain.agents import create_agent
     from langchain.agents.middleware import wrap_tool_call
     from langgraph.checkpoint.memory import InMemorySaver
@@ -171,7 +169,7 @@ async def test_a_function_can_name_the_saga_of_an_mcp_request(shop):
 )
 async def test_an_mcp_request_with_a_bad_id_is_a_protocol_error(shop, meta, named):
     async with saga_client(shop.runtime()) as client:
-        with raises_message(mcp_error(), *named):
+        with raises_message(MCPError, *named):
             await client.call_tool("charge", {"amount": 1}, meta=meta)
     assert shop.log == []
 
@@ -229,7 +227,7 @@ async def test_an_mcp_server_keeps_its_ordinary_tools(shop):
     from sagaproof._drivers.frameworks.mcp_client import connect
     from sagaproof.saga.mcp import server
 
-    served = server(shop.runtime(), **quiet_server_options())
+    served = server(shop.runtime(), log_level=None)
     served.add_tool(lambda: "pong", name="ping")
     async with connect(served) as client:
         listed = await client.list_tools()
@@ -245,13 +243,8 @@ async def test_an_mcp_server_can_be_mounted_in_a_fastmcp_server(shop):
     from sagaproof._drivers.frameworks.mcp_client import connect
     from sagaproof.saga.mcp import server
 
-    if "server" not in inspect.signature(fastmcp.FastMCP.mount).parameters:
-        pytest.skip("needs FastMCP.mount(server)")
-    create_proxy = getattr(fastmcp.server, "create_proxy", None) or skip_without(
-        "fastmcp", "FastMCP.as_proxy"
-    )
     app = fastmcp.FastMCP("app")
-    app.mount(create_proxy(server(shop.runtime(), "order", **quiet_server_options())))
+    app.mount(fastmcp.server.create_proxy(server(shop.runtime(), "order", log_level=None)))
     async with connect(app) as client:
         await client.call_tool("charge", {"amount": 5})
         declined = await client.call_tool("charge", {"amount": -1})
@@ -266,7 +259,7 @@ async def test_an_mcp_server_shares_a_saga_only_within_its_runtime(shop):
     runtime = shop.runtime(Runtime)
     async with saga_client(runtime, "order") as client, saga_client(shop.runtime(), "order") as other:
         await client.call_tool("charge", {"amount": 5})
-        with pytest.raises(mcp_error(), match="Leased"):
+        with pytest.raises(MCPError, match="Leased"):
             await other.call_tool("charge", {"amount": 6})
         runtime.resume("order").give_up()
     assert shop.log == ["charge 5", "refund 5"]

@@ -77,11 +77,11 @@ async def test_sdk_whose_commands_cannot_be_reached_is_refused():
 
 def test_missing_sdk(monkeypatch):
     monkeypatch.setitem(sys.modules, "temporalio", None)
-    with pytest.raises(ModuleNotFoundError, match=r"pip install 'temporalio>=1\.16'"):
+    with pytest.raises(ModuleNotFoundError, match=r"pip install 'temporalio>=1\.30'"):
         importlib.reload(_temporal)
 
 
 def test_old_sdk(monkeypatch):
-    monkeypatch.setattr(workflow.Info, "__dataclass_fields__", {})
+    monkeypatch.setattr("temporalio.__version__", "1.16.0")
     with pytest.raises(ImportError, match="pip install 'temporalio>="):
         importlib.reload(_temporal)

@@ -37,7 +37,7 @@ import urllib3
 
 from sagaproof.saga import AsyncRuntime, CallableDesk, Retry, Runtime, SqliteJournal, Tool, Verdict
 from sagaproof.saga._tools.classify import classify, classify_undo, retry_after
-from sagaproof.saga._tools.sdk_retries import NEWEST
+from sagaproof.saga._tools.sdk_retries import TESTED
 
 pytestmark = [
     pytest.mark.usefixtures("close_journals"),
@@ -589,13 +589,15 @@ def test_history_of_another_shape_proves_nothing():
         (httpx, "400", DEFINITE),
     ],
 )
-def test_unknown_major_version_gives_only_public_proof(monkeypatch, library, script, verdict):
-    monkeypatch.setitem(vars(library), "__version__", "999.0.0")
+@pytest.mark.parametrize("step", [-1, 1], ids=["older", "newer"])
+def test_another_major_version_gives_only_public_proof(monkeypatch, library, script, verdict, step):
+    _, major = TESTED[library.__name__]
+    monkeypatch.setitem(vars(library), "__version__", f"{major + step}.0.0")
     assert classify(error_of(library.__name__, script)) is verdict
 
 
-@pytest.mark.parametrize(("distribution", "major"), NEWEST.values())
-def test_newest_recognized_version_is_the_tested_and_documented_one(distribution, major):
+@pytest.mark.parametrize(("distribution", "major"), TESTED.values())
+def test_recognized_version_is_the_tested_and_documented_one(distribution, major):
     page = Path(__file__).parents[3] / "docs/reference/versions.md"
     assert metadata.version(distribution).startswith(f"{major}.")
     assert f"| {distribution} | {major} |" in page.read_text(encoding="utf-8")

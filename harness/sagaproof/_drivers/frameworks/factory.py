@@ -4,14 +4,22 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cache
 from importlib import import_module
-from typing import Any
+from typing import Any, Final
 
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._signatures import signature_of
 from sagaproof.errors import UsageError
+from sagaproof.saga._versions import requires
 
 type Output = Callable[[bool], str | Mapping[str, Any]]
 """Returns the final response of the model, given whether it completed its script."""
+
+_PACKAGES: Final = {
+    "langgraph": ("langchain_core", "langgraph"),
+    "mcp": ("mcp",),
+    "openai_agents": ("agents",),
+    "pydantic_ai": ("pydantic_ai",),
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,10 +64,8 @@ class Factory:
 @cache
 def load(framework: str) -> Any:
     """Import this package's module for a framework. Raises `UsageError` if the framework is unusable."""
-    from sagaproof.saga._adapter import requires  # noqa: PLC0415  # most tests need no runtime
-
     try:
-        with requires(framework.replace("_", "-"), f"agents.{framework}()"):
+        with requires(f"agents.{framework}()", *_PACKAGES[framework]):
             return import_module(f"{__package__}.{framework}")
     except ImportError as error:
         raise UsageError(str(error)) from error

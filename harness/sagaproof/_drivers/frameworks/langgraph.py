@@ -12,6 +12,7 @@ from langchain_core.outputs import ChatGeneration, ChatResult
 from langchain_core.runnables import Runnable
 from langchain_core.tools import BaseTool, StructuredTool
 from langchain_core.utils.function_calling import convert_to_openai_tool
+lazy from langgraph.types import Command
 
 from sagaproof._drivers.frameworks.messages import PROMPT, OfferedTool, Request, Respond, ToolOutput, text_of
 from sagaproof._drivers.frameworks.tracing import without_langsmith_tracing
@@ -20,7 +21,7 @@ from sagaproof.errors import UsageError
 NEEDS_LOOP: Final = False
 
 _STEPS_MAX: Final = 10_000
-"""Older versions of LangGraph stop after 25 steps by default, which is fewer than a script may need."""
+"""The default `recursion_limit` of LangChain is 25, which is fewer steps than a script may need."""
 
 
 class ScriptedChatModel(BaseChatModel):
@@ -90,7 +91,6 @@ def _schema(tool: Any) -> dict[str, Any]:
 
 
 def _outputs(messages: Sequence[object]) -> dict[str, ToolOutput]:
-    # A message's own `text` is missing or a method before LangChain 1.0.
     return {
         message.tool_call_id: ToolOutput(text_of(message.content), message.status == "error")
         for message in messages
@@ -120,7 +120,7 @@ async def invoke(agent: Any, *, asynchronous: bool, restarted: bool) -> Any:
 
     saver = getattr(agent, "checkpointer", None)
     has_saver = hasattr(saver, "get_tuple")
-    given: object = _first_input(agent)
+    given: object = {"messages": [HumanMessage(PROMPT)]}
     thread = await _last_thread(saver, call) if has_saver else 0
     if has_saver and await call(saver, "get_tuple", _config(thread)):
         if restarted:
@@ -160,14 +160,6 @@ def _config(thread: int) -> dict[str, Any]:
     return {"configurable": {"thread_id": _thread_id(thread)}, "recursion_limit": _STEPS_MAX}
 
 
-def _first_input(agent: object) -> dict[str, object]:
-    """Return the prompt as a graph takes it, or as an `AgentExecutor` does."""
-    keys = getattr(agent, "input_keys", None)
-    if keys is None:
-        return {"messages": [HumanMessage(PROMPT)]}
-    return dict.fromkeys(keys or ["input"], PROMPT)
-
-
 async def _last_thread(saver: object, call: Callable[..., Awaitable[Any]]) -> int:
     """Return the number of the last thread with a checkpoint, or 0. There may be one for each earlier run."""
     last, step = 0, 1
@@ -181,22 +173,14 @@ async def _last_thread(saver: object, call: Callable[..., Awaitable[Any]]) -> in
 
 async def _empty_thread(saver: object, call: Callable[..., Awaitable[Any]], last: int) -> int:
     """Delete the checkpoints of the last thread and return it, or return the next if the saver cannot."""
-    if hasattr(saver, "delete_thread"):
-        with suppress(NotImplementedError):
-            await call(saver, "delete_thread", _thread_id(last))
+    with suppress(NotImplementedError):
+        await call(saver, "delete_thread", _thread_id(last))
     return last + 1 if await call(saver, "get_tuple", _config(last)) else last
 
 
 def _resume(interrupts: Sequence[Any]) -> object:
-    """Return the input that approves interrupts. Before LangGraph 0.4, they have no id and go one by one."""
-    from langgraph.types import Command  # noqa: PLC0415
-
-    id_name = "id" if hasattr(interrupts[0], "id") else "interrupt_id"
-    if not hasattr(interrupts[0], id_name):
-        return Command(resume=_approval(interrupts[0].value))
-    return Command(
-        resume={getattr(interrupt, id_name): _approval(interrupt.value) for interrupt in interrupts}
-    )
+    """Return the input that approves interrupts."""
+    return Command(resume={interrupt.id: _approval(interrupt.value) for interrupt in interrupts})
 
 
 def _approval(request: object) -> object:

@@ -13,6 +13,8 @@ from functools import partial
 from types import FunctionType
 from typing import Any, Final
 
+from jsonschema import Draft7Validator, Draft202012Validator
+
 from sagaproof._sandbox.patching import hooked
 
 _CANONICAL: Final = 2
@@ -25,9 +27,6 @@ _results: Final[dict[tuple[FunctionType, bytes], bytes]] = {}
 @contextmanager
 def remembering_schemas() -> Iterator[None]:
     """Answer from memory for a known schema. A function that a release lacks only costs its time."""
-    # Slow to import, and the SDK needs it only from 1.10 on.
-    from jsonschema import Draft7Validator, Draft202012Validator  # noqa: PLC0415
-
     functions = [
         *(getattr(kind.check_schema, "__func__", None) for kind in (Draft7Validator, Draft202012Validator)),
         getattr(sys.modules.get("fastmcp.utilities.json_schema"), "dereference_refs", None),

@@ -122,7 +122,7 @@ def is_agent(value: object) -> bool:
 async def invoke(agent: Any, **_: bool) -> Any:
     """Run an agent with enough turns for any script, and approve each call that needs it."""
     result = await Runner.run(agent, PROMPT, max_turns=_TURNS_MAX)
-    while getattr(result, "interruptions", None):  # approvals are new in 0.8
+    while result.interruptions:
         state = result.to_state()
         for interruption in result.interruptions:
             state.approve(interruption)

@@ -7,7 +7,6 @@ from typing import Any, Final
 from pydantic_ai import DeferredToolRequests, DeferredToolResults
 from pydantic_ai.agent import AbstractAgent, AgentRunResult
 from pydantic_ai.messages import ModelMessage, ModelResponse, TextPart, ToolCallPart
-from pydantic_ai.models import ModelRequestParameters
 from pydantic_ai.models.function import AgentInfo, DeltaToolCall, FunctionModel
 from pydantic_ai.profiles import ModelProfile
 from pydantic_ai.usage import RequestUsage, UsageLimits
@@ -19,24 +18,11 @@ from sagaproof.errors import UsageError
 NEEDS_LOOP: Final = True
 
 
-class _Model(FunctionModel):
-    """Keeps the parameters of the latest request, which `AgentInfo` lacks in the first releases of 1.0."""
-
-    parameters: ModelRequestParameters | None = None
-
-    def customize_request_parameters(
-        self, model_request_parameters: ModelRequestParameters
-    ) -> ModelRequestParameters:
-        self.parameters = super().customize_request_parameters(model_request_parameters)
-        return self.parameters
-
-
 def model(respond: Respond) -> FunctionModel:
     """Return a model that passes each request to `respond`."""
 
     async def request(messages: list[ModelMessage], info: AgentInfo) -> ModelResponse:
-        parameters = getattr(info, "model_request_parameters", scripted.parameters)
-        response = respond(_request(messages, info, parameters))
+        response = respond(_request(messages, info))
         usage = RequestUsage(input_tokens=1, output_tokens=1)  # otherwise it is estimated, which is slow
         if isinstance(response, str):
             return ModelResponse([TextPart(response)], usage=usage)
@@ -52,37 +38,20 @@ def model(respond: Respond) -> FunctionModel:
                 yield part.content
 
     profile = ModelProfile(supports_json_schema_output=True, supports_json_object_output=True)
-    scripted = _Model(request, stream_function=stream, model_name="sagaproof", profile=profile)
-    return scripted
+    return FunctionModel(request, stream_function=stream, model_name="sagaproof", profile=profile)
 
 
-def _request(
-    messages: Sequence[ModelMessage], info: AgentInfo, parameters: ModelRequestParameters | None
-) -> Request:
+def _request(messages: Sequence[ModelMessage], info: AgentInfo) -> Request:
     tools = [
         OfferedTool(tool.name, tool.parameters_json_schema.copy, description=tool.description)
         for tool in info.function_tools
     ]
     output = None
-    if parameters is not None and (structured := parameters.output_object) is not None:
+    if (structured := info.model_request_parameters.output_object) is not None:
         output = OfferedTool("", structured.json_schema.copy)
-    elif parameters is not None and parameters.output_mode == "prompted":
-        output = OfferedTool("", _last_object(getattr(messages[-1], "instructions", None) or "").copy)
     elif info.output_tools and not info.allow_text_output:
         output = OfferedTool(info.output_tools[0].name, info.output_tools[0].parameters_json_schema.copy)
     return Request(tools, _outputs(messages), output)
-
-
-def _last_object(instructions: str) -> dict[str, Any]:
-    """Return the schema of a `PromptedOutput`, which early releases only append to the instructions."""
-    found: dict[str, Any] = {}
-    end = 0
-    while (start := instructions.find('{"', end)) >= 0:
-        try:
-            found, end = json.JSONDecoder().raw_decode(instructions, start)
-        except ValueError:
-            end = start + 1
-    return found
 
 
 def _outputs(messages: Sequence[ModelMessage]) -> dict[str, ToolOutput]:
@@ -90,7 +59,7 @@ def _outputs(messages: Sequence[ModelMessage]) -> dict[str, ToolOutput]:
     parts: list[Any] = [part for message in messages for part in message.parts]
     for part in parts:
         if part.part_kind == "tool-return":
-            is_error = getattr(part, "outcome", "success") != "success"
+            is_error = part.outcome != "success"
             is_text = isinstance(part.content, str)
             outputs[part.tool_call_id] = ToolOutput(
                 part.content if is_text else part.model_response_str(), is_error

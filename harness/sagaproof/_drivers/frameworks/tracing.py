@@ -65,9 +65,7 @@ def without_pydantic_ai_tracing() -> Iterator[None]:
 @contextmanager
 def without_openai_tracing() -> Iterator[None]:
     """Keep the OpenAI Agents SDK, which must be imported, from uploading each run."""
-    tracing = sys.modules["agents.tracing"]
-    getter = getattr(tracing, "get_trace_provider", None)
-    provider = tracing.GLOBAL_TRACE_PROVIDER if getter is None else getter()
+    provider = sys.modules["agents.tracing"].get_trace_provider()
     before = provider.is_disabled() if hasattr(provider, "is_disabled") else vars(provider).get("_disabled")
     provider.set_disabled(True)
     try:

@@ -5,7 +5,7 @@ import errno
 import os
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
-from types import ModuleType, SimpleNamespace
+from types import ModuleType
 from typing import Any, Final
 
 import aiohttp
@@ -53,7 +53,7 @@ async def _connect(original: Callable[..., Any], connector: Any, req: Any, trace
     if handler is None:
         require_local(target)
         return await original(connector, req, traces, timeout)
-    body = req.body if isinstance(req.body, bytes) else await _bytes_of(req.body)
+    body = req.body if isinstance(req.body, bytes) else bytes(await req.body.as_bytes())
     total_s = timeout.total * _BEFORE_DEADLINE if timeout.total else None
     timeout_s = min(filter(None, (timeout.sock_read, total_s)), default=None)
     request = Request(target, _send, url.raw_query_string, list(req.headers.items()), body, timeout_s)
@@ -65,23 +65,6 @@ async def _connect(original: Callable[..., Any], connector: Any, req: Any, trace
     protocol = _Replay(loop, result, is_total=timeout_s != timeout.sock_read)
     protocol.connection_made(_Discard())
     return Connection(connector, req.connection_key, protocol, loop)
-
-
-async def _bytes_of(payload: Any) -> bytes:
-    if hasattr(payload, "as_bytes"):
-        return bytes(await payload.as_bytes())
-    chunks: list[bytes] = []
-
-    async def write(chunk: bytes) -> None:
-        chunks.append(chunk)
-
-    async def write_again(writer: Any) -> None:
-        await writer.write(b"".join(chunks))
-
-    # Before aiohttp 3.12, a payload can only be written, and a stream only once.
-    await payload.write(SimpleNamespace(write=write))
-    payload.write = write_again
-    return b"".join(chunks)
 
 
 def _send(request: Request) -> Response | Failure:

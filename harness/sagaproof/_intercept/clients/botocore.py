@@ -93,13 +93,13 @@ def _is_default(retries: Mapping[str, Any]) -> bool:
 
 
 def _get_response(
-    original: Callable[..., Any], endpoint: Any, request: Any, operation_model: Any, *context: Any
+    original: Callable[..., Any], endpoint: Any, request: Any, operation_model: Any, context: Any
 ) -> tuple[Any, Exception | None]:
-    """Handle one attempt. Older versions of botocore pass no `context`."""
+    """Handle one attempt."""
     target = target_of(operation_model)
     handler = handler_for(target, urlsplit(request.url).hostname or "")
     if handler is None:
-        return original(endpoint, request, operation_model, *context)  # type: ignore[no-any-return]
+        return original(endpoint, request, operation_model, context)  # type: ignore[no-any-return]
     body = request.body.read() if hasattr(request.body, "read") else None
 
     call = CALL.get()
@@ -110,7 +110,7 @@ def _get_response(
         attempt = copy.copy(request)
         attempt.headers = request.headers.copy()
         attempt.body = request.body if body is None else io.BytesIO(body)
-        received, error = original(endpoint, attempt, operation_model, *context)
+        received, error = original(endpoint, attempt, operation_model, context)
         if error is not None:
             raise error
         return response_of(*received)

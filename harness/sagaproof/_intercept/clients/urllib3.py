@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from contextvars import ContextVar
 from types import ModuleType
-from typing import Any, Final
+from typing import Any
 from urllib.parse import urlsplit
 
 import urllib3
@@ -31,13 +31,12 @@ BACKEND: ContextVar[Send] = ContextVar("sagaproof_backend", default=send_over_so
 OUTCOMES: ContextVar[list[Outcome]] = ContextVar("sagaproof_outcomes")
 """Collects the outcome of each attempt for whoever has set `BACKEND`."""
 
-_IS_VERSION_1: Final = getattr(urllib3, "__version__", "").startswith("1.")
-
 
 def install(_library: ModuleType, _stack: ExitStack) -> None:
     """Intercept every connection pool."""
-    needed = ("timeout",) if _IS_VERSION_1 else ("retries", "response_conn", "preload_content")
-    require(urllib3.HTTPConnectionPool, "_make_request", "conn", *needed)
+    require(
+        urllib3.HTTPConnectionPool, "_make_request", "conn", "retries", "response_conn", "preload_content"
+    )
     require(urllib3.HTTPConnectionPool, "_get_timeout")
     PATCHES.wrap(urllib3.HTTPConnectionPool, "_make_request", _make_request)
     PATCHES.wrap(urllib3.HTTPSConnectionPool, "_prepare_proxy", _prepare_proxy)
@@ -77,8 +76,6 @@ def _make_request(
         conn._has_connected_to_proxy = True  # noqa: SLF001  # or the error is blamed on a configured proxy
         raise tagged(_error(outcome, pool, conn, url), call)
     raw = parsed_by_http_client(outcome, method)
-    if _IS_VERSION_1:  # its caller builds urllib3's response
-        return raw
     response = urllib3.HTTPResponse(
         body=raw,
         headers=urllib3.HTTPHeaderDict(raw.msg.items()),
@@ -94,7 +91,7 @@ def _make_request(
         request_method=method,
         request_url=url,
     )
-    response.version_string = "HTTP/1.1"  # that of the connection; no parameter before urllib3 2.2.2
+    response.version_string = "HTTP/1.1"  # that of the connection
     return response
 
 

@@ -20,11 +20,9 @@ def django_connections() -> list[Any]:
     if "django.db" not in sys.modules or not sys.modules["django.conf"].settings.configured:
         return []
     connections = sys.modules["django.db"].connections
-    # Before Django 4.1, this creates the missing ones, but does not connect them.
-    options = {"initialized_only": True} if sys.modules["django"].VERSION >= (4, 1) else {}
     # A test may put a proxy of one connection in place of its replica. An attribute that is set on the
     # proxy would hide that of the connection for good.
-    wrappers = (getattr(one.set_rollback, "__self__", one) for one in connections.all(**options))
+    wrappers = (getattr(one.set_rollback, "__self__", one) for one in connections.all(initialized_only=True))
     return list(dict.fromkeys(wrappers))
 
 

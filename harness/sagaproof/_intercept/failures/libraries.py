@@ -25,6 +25,7 @@ from sagaproof._intercept.failures.http_clients import (
     urllib_error,
     urllib_response,
 )
+from sagaproof._versions import require_supported
 from sagaproof._wire.messages import Failure, Response, Target
 
 _STRIPE_ERRORS: Final = {401: "AuthenticationError", 403: "PermissionError", 429: "RateLimitError"}
@@ -79,8 +80,8 @@ def _leaves_outcome_open(failed: FailedCall) -> bool:
 
 def stripe_error(failed: FailedCall) -> Any:
     """Return what the Stripe SDK raises."""
-    stripe = import_module("stripe")
-    errors = stripe if hasattr(stripe, "StripeError") else stripe.error  # before version 7
+    require_supported("stripe")
+    errors = import_module("stripe")
     if failed.failure is not None:
         return errors.APIConnectionError(f"Unexpected error communicating with Stripe: {failed.message}")
     details = {
@@ -127,6 +128,7 @@ def botocore_error(failed: FailedCall, url: str = "") -> Any:
 
 def redis_error(failed: FailedCall) -> Any:
     """Return what redis-py raises, with or without asyncio."""
+    require_supported("redis")
     errors = import_module("redis.exceptions")
     if failed.failure is Failure.TIMEOUT:
         return errors.TimeoutError("Timeout reading from socket")
@@ -135,7 +137,7 @@ def redis_error(failed: FailedCall) -> Any:
     if _leaves_outcome_open(failed):
         return errors.ConnectionError(failed.message)
     name, prefix = _REDIS_ERRORS.get(failed.status, ("ResponseError", "ERR"))
-    error = getattr(errors, name, errors.ConnectionError)(failed.message)  # older versions have fewer classes
+    error = getattr(errors, name)(failed.message)
     error.status_code = prefix
     return error
 
@@ -162,17 +164,13 @@ def kubernetes_error(failed: FailedCall) -> Any:
     """Return what the Kubernetes client raises. It lets the errors of urllib3 through."""
     if failed.failure is not None:
         return urllib3_error(failed, _KUBERNETES_METHODS.get(failed.method_name.partition("_")[0], ""))
+    require_supported("kubernetes")
     kind = import_module("kubernetes.client.rest").ApiException
     body = failed.response.body.decode("utf-8", "replace")
-    if hasattr(kind, "from_response"):  # newer versions have a subclass for each status
-        try:
-            kind.from_response(
-                http_resp=urllib3_response(failed.response, failed.target), body=body, data=None
-            )
-        except kind as raised:
-            return raised.with_traceback(None)
-    error = kind(failed.status, failed.response.reason)
-    error.body, error.headers = body, failed.headers
+    try:  # it raises the subclass for the status
+        kind.from_response(http_resp=urllib3_response(failed.response, failed.target), body=body, data=None)
+    except kind as raised:
+        error = raised.with_traceback(None)
     return error
 
 

@@ -15,10 +15,7 @@ from sagaproof._sandbox.patching import Patches, require
 
 
 class _Responses(Iterator[Any]):
-    """The iterator of a `side_effect`, with what it has `given` in this run.
-
-    `itertools.tee` would do, but early versions of Python 3.12 crash at exit if a Mock still holds one.
-    """
+    """The iterator of a `side_effect`, with what it has `given` in this run."""
 
     def __init__(self, source: Iterator[Any]) -> None:
         self._source = source

@@ -79,7 +79,7 @@ def _lines_of(code: CodeType) -> dict[int | None, LineOfCode]:
             operands = [value]
             continue
         elif instruction.opname.startswith(("LOAD_", "STORE_")):
-            # From Python 3.13, one instruction may load two variables.
+            # One instruction may load two variables.
             line.names.extend(name for name in (value if type(value) is tuple else [value]) if name)
         operands = []
     return lines

@@ -154,7 +154,7 @@ class _CoroutineThread(threading.Thread):
     def __init__(self, work: Coroutine[Any, Any, Any]) -> None:
         super().__init__(name="saga-call", daemon=True)
         self._work = work
-        self._caller_context = contextvars.copy_context()  # `Thread` has its own `_context` from 3.14 on
+        self._caller_context = contextvars.copy_context()  # `Thread` has its own `_context`
         self.value: Any = None
         self.error: BaseException | None = None
 

@@ -141,7 +141,7 @@ PRAGMA user_version = {VERSION};
 class _SelfClosingConnection(sqlite3.Connection):
     """A connection that its owner need not close, as in `Runtime(tools, journal=SqliteJournal(path))`.
 
-    Any connection is closed when it is collected, but from Python 3.13 on with a `ResourceWarning`.
+    Any connection is closed when it is collected, but with a `ResourceWarning`.
     """
 
     def __del__(self) -> None:

@@ -6,8 +6,6 @@ version or variables are not recognized, nothing is proven and an earlier reques
 
 import sys
 from collections.abc import Callable, Mapping
-from functools import cache
-from importlib import metadata
 from types import FrameType
 from typing import Any, Final
 
@@ -20,8 +18,9 @@ from sagaproof.saga._tools.client_errors import (
     response_of,
     status_of,
 )
+from sagaproof.saga._versions import version_of
 
-NEWEST: Final = {
+TESTED: Final = {
     "aiohttp": ("aiohttp", 3),
     "aiohttp_retry": ("aiohttp-retry", 2),
     "aiosmtplib": ("aiosmtplib", 6),
@@ -38,7 +37,7 @@ NEWEST: Final = {
     "twilio": ("twilio", 9),
     "urllib3": ("urllib3", 2),
 }
-"""For each package whose internals serve as proof: its distribution, and the newest tested major version."""
+"""For each package whose internals serve as proof: its distribution, and the tested major version."""
 
 
 def may_have_retried(error: BaseException) -> bool:
@@ -63,21 +62,10 @@ def may_have_retried(error: BaseException) -> bool:
 
 
 def _is_recognized(name: str) -> bool:
-    if name not in NEWEST:
+    if name not in TESTED:
         return True
-    distribution, newest = NEWEST[name]
-    names = attribute(sys.modules.get(name), "__dict__") or {}
-    version = names.get("__version__") or names.get("VERSION") or _installed_version(distribution)
-    major = str(version).partition(".")[0]
-    return major.isdecimal() and int(major) <= newest
-
-
-@cache
-def _installed_version(distribution: str) -> str | None:
-    try:
-        return metadata.version(distribution)
-    except metadata.PackageNotFoundError:
-        return None
+    distribution, major = TESTED[name]
+    return str(version_of(name, distribution)).startswith(f"{major}.")
 
 
 def _is_stripes_response_for_the_key(error: BaseException) -> bool:

@@ -58,7 +58,7 @@ def real_workers() -> list[Worker]:
     # They were created before anything could be patched, and the SDK keeps no list of them.
     workers = [one for one in gc.get_objects() if issubclass(type(one), Worker)]
     real = [one for one in workers if isinstance(vars(one).get("_bridge_worker"), bridge_worker.Worker)]
-    # In older SDKs, a worker that was just entered is not running until its server has responded.
+    # A worker that was just entered may not be running yet.
     started = [one for one in real if one.is_running or vars(one).get("_async_context_run_task")]
     return sorted((one for one in started if not one.is_shutdown), key=lambda one: one.task_queue)
 

@@ -12,12 +12,12 @@ from temporalio.api.failure.v1 import Failure
 from temporalio.api.workflow.v1 import PendingActivityInfo
 from temporalio.bridge.proto.activity_result import ActivityExecutionResult, ActivityResolution
 from temporalio.bridge.proto.activity_task import Start
-from temporalio.bridge.proto.workflow_activation import ResolveActivity
+from temporalio.bridge.proto.workflow_activation import InitializeWorkflow, ResolveActivity
 from temporalio.bridge.proto.workflow_commands import ActivityCancellationType
 
 from sagaproof._drivers.engines.temporal.server import retries
 from sagaproof._drivers.engines.temporal.server.timers import Timers, seconds
-from sagaproof._drivers.engines.temporal.server.workflow_tasks import InitializeWorkflow, WorkflowTasks
+from sagaproof._drivers.engines.temporal.server.workflow_tasks import WorkflowTasks
 from sagaproof._inject.attempts import AttemptCalls
 from sagaproof._model.claim import CallTag
 from sagaproof._model.fault import Observed

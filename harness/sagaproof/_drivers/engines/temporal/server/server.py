@@ -6,13 +6,14 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from typing import Any, Final, Protocol
 
+from temporalio.bridge.proto.workflow_activation import InitializeWorkflow
 from temporalio.client import WorkflowExecutionStatus as Status
 from temporalio.common import WorkflowIDReusePolicy
 
 from sagaproof._drivers.engines.temporal.server.activity import Activity, Attempt
 from sagaproof._drivers.engines.temporal.server.timers import Timers
 from sagaproof._drivers.engines.temporal.server.workflow import Workflow
-from sagaproof._drivers.engines.temporal.server.workflow_tasks import InitializeWorkflow, WorkflowWorker
+from sagaproof._drivers.engines.temporal.server.workflow_tasks import WorkflowWorker
 from sagaproof.errors import UsageError
 
 _TASKS_MAX: Final = 2000

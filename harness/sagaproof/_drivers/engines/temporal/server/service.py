@@ -7,6 +7,7 @@ from typing import Any, Final
 from temporalio.api.common.v1 import GrpcStatus, WorkflowExecution
 from temporalio.api.errordetails.v1 import WorkflowExecutionAlreadyStartedFailure
 from temporalio.bridge.proto import workflow_activation as jobs
+from temporalio.bridge.proto.workflow_activation import InitializeWorkflow
 from temporalio.client import WorkflowExecutionStatus as Status
 from temporalio.client import WorkflowHistoryEventFilterType, WorkflowUpdateStage
 from temporalio.common import QueryRejectCondition, WorkflowIDConflictPolicy
@@ -15,7 +16,6 @@ from temporalio.service import RPCError, RPCStatusCode
 from sagaproof._drivers.engines.temporal.server.server import Server
 from sagaproof._drivers.engines.temporal.server.timers import seconds
 from sagaproof._drivers.engines.temporal.server.workflow import Update, Workflow
-from sagaproof._drivers.engines.temporal.server.workflow_tasks import InitializeWorkflow
 from sagaproof._sandbox.active_run import run_of_thread
 from sagaproof.errors import UsageError
 

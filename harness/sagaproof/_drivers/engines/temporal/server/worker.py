@@ -62,8 +62,7 @@ class Worker:
         attempt.is_cancelled = True
         task = ActivityTask(task_token=attempt.token)
         task.cancel.reason = ActivityCancelReason.Value(reason)
-        if hasattr(task.cancel, "details"):
-            setattr(task.cancel.details, f"is_{reason.lower()}", True)
+        setattr(task.cancel.details, f"is_{reason.lower()}", True)
         self._activity_tasks.append(task)
 
     def stop(self) -> None:
@@ -93,7 +92,7 @@ class Worker:
 
     async def validate(self) -> Any:
         """Return what the SDK knows of the namespace. It has no limits, so sizes are checked here."""
-        return proto.NamespaceInfo() if hasattr(proto, "NamespaceInfo") else None
+        return proto.NamespaceInfo()
 
     async def poll_workflow_activation(self) -> WorkflowActivation:
         """Wait for an activation."""

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any, Final, Protocol
 from uuid import NAMESPACE_OID, uuid5
 
-from temporalio.api.common.v1 import Memo, Payload, Payloads, SearchAttributes, WorkflowExecution
+from temporalio.api.common.v1 import Memo, Payload, Payloads, WorkflowExecution
 from temporalio.api.enums.v1 import RetryState
 from temporalio.api.failure.v1 import Failure, TerminatedFailureInfo
 from temporalio.api.update.v1 import Outcome
@@ -16,13 +16,14 @@ from temporalio.bridge.proto import child_workflow
 from temporalio.bridge.proto import workflow_activation as jobs
 from temporalio.bridge.proto import workflow_commands as commands
 from temporalio.bridge.proto.child_workflow import ChildWorkflowCancellationType, ParentClosePolicy
+from temporalio.bridge.proto.workflow_activation import InitializeWorkflow
 from temporalio.bridge.proto.workflow_commands import StartChildWorkflowExecution
 from temporalio.client import WorkflowExecutionStatus as Status
 
 from sagaproof._drivers.engines.temporal.server import retries
 from sagaproof._drivers.engines.temporal.server.activity import Activity, ActivityServer
 from sagaproof._drivers.engines.temporal.server.timers import seconds
-from sagaproof._drivers.engines.temporal.server.workflow_tasks import InitializeWorkflow, WorkflowTasks
+from sagaproof._drivers.engines.temporal.server.workflow_tasks import WorkflowTasks
 
 _TASK_TIMEOUT_S: Final = 10
 _CLOSING: Final = frozenset(
@@ -222,7 +223,7 @@ class Workflow:
         """A marker matters only in a replay, for which `WorkflowTasks` records it."""
 
     def _on_upsert_workflow_search_attributes(self, command: commands.UpsertWorkflowSearchAttributes) -> None:
-        self.start.search_attributes.MergeFrom(_search_attributes_of(command))
+        self.start.search_attributes.MergeFrom(command.search_attributes)
 
     def _on_modify_workflow_properties(self, command: commands.ModifyWorkflowProperties) -> None:
         self.start.memo.MergeFrom(command.upserted_memo)
@@ -263,7 +264,7 @@ class Workflow:
                 workflow_type=command.workflow_type,
                 arguments=command.arguments,
                 headers=command.headers,
-                search_attributes=_search_attributes_of(command),
+                search_attributes=command.search_attributes,
             )
         )
         for key, value in command.memo.items():
@@ -315,12 +316,6 @@ class Workflow:
             self.on_close(self)
 
 
-def _search_attributes_of(command: Any) -> SearchAttributes:
-    """Return the search attributes of a command. Older versions of the SDK have them as a plain map."""
-    given = command.search_attributes
-    return given if isinstance(given, SearchAttributes) else SearchAttributes(indexed_fields=given)
-
-
 class Child:
     """Starts a child workflow, and reports its start and its end to the parent."""
 
@@ -341,14 +336,13 @@ class Child:
                 arguments=command.input,
                 headers=command.headers,
                 memo=Memo(fields=command.memo),
-                search_attributes=_search_attributes_of(command),
+                search_attributes=command.search_attributes,
             )
             start.parent_workflow_info.namespace = command.namespace
             start.parent_workflow_info.workflow_id = parent.execution.workflow_id
             start.parent_workflow_info.run_id = parent.execution.run_id
-            if hasattr(start, "root_workflow"):
-                is_nested = parent.start.HasField("root_workflow")
-                start.root_workflow.CopyFrom(parent.start.root_workflow if is_nested else parent.execution)
+            is_nested = parent.start.HasField("root_workflow")
+            start.root_workflow.CopyFrom(parent.start.root_workflow if is_nested else parent.execution)
             self._first_run = parent.server.start(start, command, command.task_queue)
             self._first_run.on_close = self._report_end
             parent.children[command.seq] = self

@@ -2,25 +2,18 @@
 
 from collections.abc import Callable, Sequence
 from copy import deepcopy
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
+from typing import Any, Final, NamedTuple, Protocol
 
-from temporalio.bridge.proto import workflow_activation
-from temporalio.bridge.proto.workflow_activation import WorkflowActivation, WorkflowActivationJob
+from temporalio.bridge.proto.workflow_activation import (
+    InitializeWorkflow,
+    WorkflowActivation,
+    WorkflowActivationJob,
+)
 from temporalio.bridge.proto.workflow_commands import WorkflowCommand
 from temporalio.bridge.proto.workflow_completion import Success, WorkflowActivationCompletion
 
 from sagaproof._drivers.engines.temporal.server.retries import summary
 from sagaproof._drivers.engines.temporal.server.timers import Timers
-
-__all__ = ["InitializeWorkflow", "WorkflowTasks", "WorkflowWorker"]
-
-if TYPE_CHECKING or hasattr(workflow_activation, "InitializeWorkflow"):
-    from temporalio.bridge.proto.workflow_activation import InitializeWorkflow
-
-    _FIRST_JOB = "initialize_workflow"
-else:  # before temporalio 1.8
-    InitializeWorkflow, _FIRST_JOB = workflow_activation.StartWorkflow, "start_workflow"
-
 
 _EVENTS_PER_TASK: Final = 3
 """A workflow task is scheduled, started and completed."""
@@ -86,7 +79,7 @@ class WorkflowTasks:
 
     def add_start(self, start: InitializeWorkflow) -> None:
         """Add the job that starts the workflow."""
-        self.add(**{_FIRST_JOB: start})
+        self.add(initialize_workflow=start)
 
     def dispatch(self, available: WorkflowWorker | None) -> None:
         """Send the next activation, if there is one."""
