@@ -31,10 +31,6 @@ _MACHINES = "sagaproof._api.machine_results"
 """The module that collects the results of machines. It is loaded with `AgentMachine`."""
 
 
-_SYSMON_SINCE = (3, 14)
-"""From this version on, the default core of coverage.py cannot tell under which plan a line ran."""
-
-
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Declare the options of the table."""
     group = parser.getgroup("sagaproof", "sagaproof: fault injection for sagas")
@@ -59,7 +55,8 @@ def pytest_load_initial_conftests(
     finder = _PlainImports()
     sys.meta_path.insert(0, finder)
     early_config.add_cleanup(finder.remove)
-    if sys.version_info >= _SYSMON_SINCE and _measures_coverage(early_config, args):
+    if _measures_coverage(early_config, args):
+        # The default core cannot tell under which plan a line ran.
         # coverage.py exits if it lacks the core, as it does on a Python for which it has no binary wheel.
         os.environ.setdefault("COVERAGE_CORE", "ctrace" if find_spec("coverage.tracer") else "pytrace")
     loaded = yield

@@ -1,48 +1,20 @@
-"""The harness's only import of pydantic. It offers a part of the API of version 2, on version 1.10 too.
+"""The base classes of the harness's pydantic models, and the description of their errors."""
 
-A project that runs on pydantic 1 can then install sagaproof without an upgrade of its production code.
-"""
+from typing import Any, NamedTuple
 
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from pydantic import BaseModel, ConfigDict, ValidationError
 
-import pydantic
-from pydantic import VERSION, BaseModel, Field, ValidationError, create_model
 
-__all__ = [
-    "VERSION",
-    "Field",
-    "Invalid",
-    "JsonValue",
-    "Model",
-    "TrimmedModel",
-    "ValidationError",
-    "create_model",
-    "first_error",
-]
+class Model(BaseModel):
+    """An immutable model that rejects unknown fields. Its validator is built on first use."""
 
-_IS_VERSION_1: Final = VERSION.startswith("1.")
+    model_config = ConfigDict(frozen=True, extra="forbid", populate_by_name=True, defer_build=True)
 
-if TYPE_CHECKING or hasattr(pydantic, "JsonValue"):  # since 2.5
-    from pydantic import JsonValue
-else:
-    JsonValue = Any
 
-if TYPE_CHECKING or not _IS_VERSION_1:
-    from pydantic import ConfigDict
+class TrimmedModel(Model):
+    """A model of handwritten input, whose strings lose their surrounding white space."""
 
-    class Model(BaseModel):
-        """An immutable model that rejects unknown fields. Its validator is built on first use."""
-
-        model_config = ConfigDict(frozen=True, extra="forbid", populate_by_name=True, defer_build=True)
-
-    class TrimmedModel(Model):
-        """A model of handwritten input, whose strings lose their surrounding white space."""
-
-        model_config = ConfigDict(str_strip_whitespace=True)
-
-else:
-    from sagaproof._pydantic_1 import Model, TrimmedModel
+    model_config = ConfigDict(str_strip_whitespace=True)
 
 
 class Invalid(NamedTuple):
@@ -54,21 +26,9 @@ class Invalid(NamedTuple):
     is_unknown_key: bool
 
 
-def first_error(error: ValidationError, given: object) -> Invalid:
-    """Describe the first mistake in the input `given`."""
-    first: Mapping[str, Any] = error.errors()[0]
-    path = [part for part in first["loc"] if part != "__root__"]
-    value = first["input"] if "input" in first else _value_at(given, path)
+def first_error(error: ValidationError) -> Invalid:
+    """Describe the first mistake in a model's input."""
+    first = error.errors()[0]
+    key = ".".join(map(str, first["loc"]))
     message = first["msg"][:1].upper() + first["msg"][1:]
-    is_unknown_key = first["type"] in {"extra_forbidden", "value_error.extra"}
-    return Invalid(".".join(map(str, path)), value, message, is_unknown_key)
-
-
-def _value_at(value: Any, path: list[str | int]) -> Any:
-    """Follow a path as far as it leads. Version 1 does not report the value that it rejects."""
-    for part in path:
-        try:
-            value = value[part]
-        except LookupError, TypeError:
-            break
-    return value
+    return Invalid(key, first["input"], message, first["type"] == "extra_forbidden")

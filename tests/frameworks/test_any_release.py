@@ -1,4 +1,4 @@
-"""What the wrappers do with each framework. Each test imports only the framework in its id."""
+"""What the wrappers do with each framework."""
 
 # ruff: noqa: PLC0415
 
@@ -9,11 +9,11 @@ from typing import ClassVar
 import httpx
 import pytest
 from hypothesis import seed, settings
+from langchain.agents import create_agent
+from langgraph.types import interrupt
+from mcp.server.mcpserver import MCPServer
 from pydantic import BaseModel
 from tests.messages import raises_message
-lazy from langchain.agents import create_agent
-lazy from langgraph.types import interrupt
-lazy from mcp.server.mcpserver import MCPServer
 
 from sagaproof import AgentMachine, Answer, Plan, Scenario, Script, ToolCall, agents
 from sagaproof._api.machine_results import RESULTS

@@ -10,11 +10,11 @@ from unittest import mock
 
 import pytest
 
-from sagaproof import Scenario, Script, ToolCall, agents, explore, observed, write
+from sagaproof import Script, ToolCall, agents, explore, observed, write
+from sagaproof._api.failure import CampaignFailed
 from sagaproof._drivers.frameworks.factory import load
 from sagaproof._intercept.interceptors import _CHECKED_ON_IMPORT
 from sagaproof.errors import UsageError
-from sagaproof.machine import replay
 from sagaproof.saga._versions import OLDEST, version_problem
 
 REPO = Path(__file__).parents[2]
@@ -50,7 +50,7 @@ def test_versions_are_compared_as_numbers(monkeypatch, version, is_refused):
 @pytest.mark.parametrize("package", _CHECKED_ON_IMPORT)
 def test_an_old_client_is_refused_before_the_first_run(monkeypatch, package):
     runs = []
-    with pytest.raises(UsageError, match=make_old(monkeypatch, package)):
+    with pytest.raises(CampaignFailed, match=make_old(monkeypatch, package)):
         explore(systems=[])(lambda: runs.append(1))()
     assert not runs
 
@@ -65,7 +65,7 @@ def test_a_saga_cannot_swallow_the_error_of_a_client_that_it_imports(monkeypatch
         with suppress(Exception):
             importlib.import_module("aiosmtplib")
 
-    with pytest.raises(UsageError, match=r"aiosmtplib 3\.0\.2. Run: pip install 'aiosmtplib>=4'"):
+    with pytest.raises(CampaignFailed, match=r"aiosmtplib 3\.0\.2. Run: pip install 'aiosmtplib>=4'"):
         notify()
 
 
@@ -90,7 +90,7 @@ def test_the_mock_of_an_old_client_gets_no_guessed_error(monkeypatch, package, t
         with mock.patch(target) as call:
             saga(call)
 
-    with pytest.raises(UsageError, match=message):
+    with pytest.raises(CampaignFailed, match=message):
         test()
 
 
@@ -115,13 +115,13 @@ def test_an_old_framework_is_refused_by_its_wrapper_and_its_adapter(monkeypatch,
 
 def test_a_server_of_an_old_fastmcp_is_refused(monkeypatch):
     message = make_old(monkeypatch, "fastmcp")
-    scenario = Scenario("test", "", (), agent=agents.mcp(sys.modules["fastmcp"].FastMCP("test")))
-    with pytest.raises(UsageError, match=message):
-        replay(scenario, Script("test", (ToolCall("credit", {}),)), "")
+    agent = agents.mcp(sys.modules["fastmcp"].FastMCP("test"))
+    with pytest.raises(CampaignFailed, match=message):
+        explore(systems=[], agent=agent, scripts=[Script("test", (ToolCall("credit", {}),))])(lambda: None)()
 
 
 def test_a_task_of_an_old_celery_is_refused(monkeypatch):
     message = make_old(monkeypatch, "celery")
     task = sys.modules["celery"].Celery("test", broker="memory://", set_as_current=False).task(lambda: None)
-    with pytest.raises(UsageError, match=message):
+    with pytest.raises(CampaignFailed, match=message):
         explore(saga=task, systems=[])(lambda: task.delay())()  # noqa: PLW0108

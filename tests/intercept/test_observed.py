@@ -234,7 +234,7 @@ def test_concurrent_calls_to_a_server_give_the_same_history_in_every_run(monkeyp
     to_thread, calls = asyncio.to_thread, itertools.count()
 
     async def sometimes_quick(function, *args):
-        """On Python 3.14, a task does not suspend if its thread has finished already."""
+        """A task does not suspend if its thread has finished already."""
         return function(*args) if next(calls) % 5 == 0 else await to_thread(function, *args)
 
     patch_for_sagaproof(monkeypatch, asyncio, "to_thread", sometimes_quick)

@@ -73,7 +73,7 @@ def test_alone_it_measures_by_itself_and_leaves_no_file(example: Any) -> None:
 
 @pytest.mark.integration
 def test_beside_pytest_cov_its_report_is_what_it_was(example: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("COVERAGE_CORE", "ctrace")  # the default core of Python 3.14 has no contexts
+    monkeypatch.setenv("COVERAGE_CORE", "ctrace")  # the default core has no contexts
     made = example({"saga": SAGA, "test_it": TESTS})
     options = ("--cov=saga", "--cov-branch", "--cov-context=test", "--cov-report=json")
 
@@ -135,7 +135,6 @@ def test_where_lines_are_seen_only_once_another_core_is_chosen_in_time(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     (tmp_path / "pyproject.toml").write_text(settings, encoding="utf-8")
-    monkeypatch.setattr(_sagaproof_pytest, "_SYSMON_SINCE", (3, 11))
     monkeypatch.setenv("COVERAGE_CORE", "")  # to be put back
     monkeypatch.delenv("COVERAGE_CORE")
     config: Any = SimpleNamespace(rootpath=tmp_path, add_cleanup=lambda cleanup: cleanup())

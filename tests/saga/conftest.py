@@ -243,7 +243,7 @@ def http() -> type[Http]:
 
 @pytest.fixture
 def close_journals(monkeypatch):
-    """Close the journals that a test opens. Python 3.13 warns about a connection that is left open."""
+    """Close the journals that a test opens. Python warns about a connection that is left open."""
     initialize = SqliteJournal.__init__
     with ExitStack() as stack:
 

@@ -5,12 +5,14 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from pydantic import Field, ValidationError, create_model
+
 from _sagaproof_options import CAMPAIGN_OPTIONS, PYPROJECT, Option, options_for
 from sagaproof._input import parse_toml, read_text
 from sagaproof._model.event import Called
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._search.settings import Condition, Exclusion, Settings, Shard
-from sagaproof._validation import Field, TrimmedModel, ValidationError, create_model, first_error
+from sagaproof._validation import TrimmedModel, first_error
 from sagaproof.errors import UsageError, suggest
 
 
@@ -39,7 +41,7 @@ def validate(values: Mapping[str, Any], where: str, model: Any = Options) -> Any
     try:
         return model.model_validate(dict(values))
     except ValidationError as error:
-        first = first_error(error, values)
+        first = first_error(error)
     key = first.key
     if first.is_unknown_key:
         raise UsageError(

@@ -7,7 +7,6 @@ from functools import lru_cache
 from importlib import import_module
 from importlib.metadata import EntryPoint, entry_points
 from pathlib import Path
-from types import MappingProxyType
 from typing import Any
 
 from sagaproof._intercept.databases.declaration import DatabaseSpec
@@ -75,8 +74,8 @@ type SystemSpec = "str | type[System] | System | ObservedService | RestService |
 
 def systems(
     specs: Iterable[SystemSpec] | None = None,
-    dialects: Mapping[str, DialectSpec] = MappingProxyType({}),
-    default_dialects: Mapping[str, DialectSpec] = MappingProxyType({}),
+    dialects: Mapping[str, DialectSpec] = frozendict(),
+    default_dialects: Mapping[str, DialectSpec] = frozendict(),
 ) -> dict[str, System]:
     """Return a system for each spec, by name. The default is every registered system.
 

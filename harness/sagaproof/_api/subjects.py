@@ -1,7 +1,6 @@
 """Build the `Subject` of a campaign from an `Exploration`."""
 
 import functools
-import inspect
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -26,7 +25,7 @@ from sagaproof._drivers.existing_test import DirectCall, HostedBody, HostedSaga,
 from sagaproof._drivers.frameworks.driver import ModelDriver
 from sagaproof._drivers.frameworks.factory import Factory, load
 from sagaproof._drivers.protocol import Driver
-from sagaproof._drivers.tool_dispatcher import FedDriver
+from sagaproof._drivers.tool_dispatcher import FedDriver, class_made_by
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._run.named_arguments import Fixtures, fixtures_in, no_fixtures
@@ -228,7 +227,7 @@ def _driver(exploration: Exploration, body: Callable[[WorldHandle], Any]) -> Dri
         return agent(world) if takes_world else agent()
 
     # The type of the dispatcher determines whether the runs need an event loop.
-    made = agent if inspect.isclass(agent) else inspect.get_annotations(agent, eval_str=True).get("return")
+    made = class_made_by(agent)
     make.__annotations__ = {} if made is None else {"return": made}
     return FedDriver(make, _recovery(exploration))
 

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable
 from dataclasses import replace
+from functools import cached_property
 from weakref import WeakKeyDictionary
 
 from sagaproof._checks.base import Builtin
 from sagaproof._checks.protocol import NOT_REACHED, RunCheck, State, Verdict
-from sagaproof._model.cached import cached
 from sagaproof._model.diff import Difference
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied, Event
@@ -76,7 +76,7 @@ class _View(History):
             return event._replace(effect=event.effect._replace(cls=EffectClass.CONVERGENT))
         return event
 
-    @cached
+    @cached_property
     def _own_rows(self) -> set[tuple[str, str, str]]:
         """The rows that only best-effort steps wrote."""
         rows: dict[bool, set[tuple[str, str, str]]] = {False: set(), True: set()}
@@ -87,18 +87,18 @@ class _View(History):
     def _is_optional(self, effect: Effect) -> bool:
         return (effect if effect.undoes is None else self.effects[effect.undoes]).full in self._names
 
-    @cached
+    @cached_property
     def standing(self) -> list[Effect]:
         return [effect for effect in super().standing if not self._is_optional(effect)]
 
-    @cached
+    @cached_property
     def differences(self) -> list[Difference]:
         return [one for one in super().differences if not self._is_optional(self.effects[one.effect])]
 
     def is_best_effort(self, call: Call) -> bool:
         return call.operation.step in self._names
 
-    @cached
+    @cached_property
     def optional_objects(self) -> frozenset[str]:
         in_place = (
             effect for effect in self.effects if effect.full in self._names and not self.is_undone(effect)

@@ -18,7 +18,7 @@ _DEPTH_MAX: Final = 4
 _RAISE_FROM: Final = bytes((opmap["RAISE_VARARGS"], 2))
 """The instruction for `raise ... from ...`."""
 
-NO_CLAIM: Final = object()
+NO_CLAIM: Final = sentinel("NO_CLAIM")
 """The translation of a result that says nothing about the outcome."""
 
 

@@ -7,6 +7,7 @@ from typing import Any, Protocol
 from sagaproof._drivers.protocol import recovered
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.script import Script, ToolCall
+from sagaproof._signatures import hints_of
 
 
 class FedSaga(Protocol):
@@ -42,7 +43,7 @@ class FedDriver:
         self._recover = recover
         self.restarts = recover is not None
         self._saga: FedSaga | None = None
-        self.asynchronous = inspect.iscoroutinefunction(getattr(_returned(make), "call", None))
+        self.asynchronous = inspect.iscoroutinefunction(getattr(class_made_by(make), "call", None))
 
     def __getstate__(self) -> dict[str, Any]:
         """Pickle without the state of a run."""
@@ -100,13 +101,8 @@ class FedDriver:
         return self._saga
 
 
-def _returned(make: Callable[..., Any]) -> object:
+def class_made_by(make: Callable[..., Any]) -> object:
     """Return the class that `make` creates: itself or its return annotation. None if that is unknown."""
     if inspect.isclass(make):
         return make
-    if not inspect.isfunction(make):
-        return None
-    try:
-        return inspect.get_annotations(make, eval_str=True).get("return")
-    except NameError:  # a string annotation that names a local class
-        return None
+    return hints_of(make).get("return") if inspect.isfunction(make) else None

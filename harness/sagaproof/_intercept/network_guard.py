@@ -11,7 +11,6 @@ import ssl
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from fnmatch import fnmatchcase
-from types import MappingProxyType
 from typing import Any, Final, NamedTuple, Self
 from unittest import mock
 
@@ -39,7 +38,7 @@ class Leak(NamedTuple):
     site: str
 
 
-_NOWHERE: Final[Mapping[str, str]] = MappingProxyType({})
+_NOWHERE: Final[Mapping[str, str]] = frozendict()
 
 
 class LeakGuard:

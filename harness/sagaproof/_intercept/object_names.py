@@ -13,7 +13,7 @@ from sagaproof._sandbox.call_sites import frames_of, is_foreign, stacks
 from sagaproof._sandbox.stdlib_patches import without_switch
 from sagaproof._wire.normalize import is_mock
 
-_MISSING: Final = object()
+_MISSING: Final = sentinel("_MISSING")
 _ATTRIBUTE_DEPTH: Final = 2
 
 

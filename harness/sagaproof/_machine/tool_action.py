@@ -5,6 +5,7 @@ The model is the caller, and its repetition of the call is the second attempt.
 
 from collections import Counter
 from collections.abc import Iterator
+from functools import cached_property
 from typing import Final
 
 from sagaproof._checks.analysis.agent_steps import can_roll_back, said_to_model
@@ -15,7 +16,6 @@ from sagaproof._checks.rules.catalogue import Ruling, rulings_of
 from sagaproof._checks.rules.scope import COMPARED_FAULTS
 from sagaproof._checks.rules.trial import Kind, Outcome, Reaction, Rerun, Trial, Trials, TrialStep
 from sagaproof._machine.repeat_doubts import is_inconclusive, repeats_guess
-from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Ended, Redelivered, ToolRequested, ToolReturned
@@ -55,7 +55,7 @@ class ToolAction(Consequences):
         """Describe what the model is told."""
         return ending.where
 
-    @cached
+    @cached_property
     def result(self) -> ToolReturned | None:
         """The result of the first attempt. None if the tool's exception has ended the run."""
         later = self.first.events[self._began :]

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from functools import cached_property
 from itertools import chain
 from typing import Final
 
@@ -14,7 +15,6 @@ from sagaproof._machine.reactions import Reactions, with_retry
 from sagaproof._machine.sequences import call_towards, had_effect
 from sagaproof._machine.session import Session
 from sagaproof._machine.tool_action import ToolAction
-from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import Relayed
 from sagaproof._model.fault import applicable
@@ -203,7 +203,7 @@ class _Table:
         if self._repeat_run is not None:
             yield self._repeat_run
 
-    @cached
+    @cached_property
     def _repeat_run(self) -> History | None:
         if not self._may_repeat:
             return None

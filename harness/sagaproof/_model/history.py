@@ -8,9 +8,9 @@ that were not compensated, and `residue` has those of them that need attention. 
 import copy
 from collections import Counter
 from collections.abc import Hashable, Iterator, Mapping
+from functools import cached_property
 from typing import Any
 
-from sagaproof._model.cached import cached
 from sagaproof._model.changes import Field, FieldWrite, field_changes
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.diff import Difference, changed_fields, differences
@@ -161,27 +161,27 @@ class History:
         bare.skips_failed_items, bare.remarks = self.skips_failed_items, self.remarks
         return bare
 
-    @cached
+    @cached_property
     def index(self) -> Index:
         """The events grouped by call and kind."""
         return Index(self.events, self.operations)
 
-    @cached
+    @cached_property
     def calls(self) -> list[Call]:
         """The logical calls, in the order of their first attempts."""
         return self.index.calls
 
-    @cached
+    @cached_property
     def effects(self) -> list[Effect]:
         """All effects, by id."""
         return self.index.effects
 
-    @cached
+    @cached_property
     def commits(self) -> list[Effect]:
         """The effects that are commits to a database. They are judged by their rows, not as steps."""
         return [effect for effect in self.effects if self.operations[effect.full].is_commit]
 
-    @cached
+    @cached_property
     def records(self) -> list[tuple[int, object]]:
         """The stored records and the committed rows, with their positions."""
         records: list[tuple[int, object]] = []
@@ -198,23 +198,23 @@ class History:
         """Whether it has the events of several sagas."""
         return Together in self.kinds
 
-    @cached
+    @cached_property
     def applied_at(self) -> list[int]:
         """The position at which each effect was applied, by effect id."""
         return self.index.applied_at
 
-    @cached
+    @cached_property
     def asked_at(self) -> list[int]:
         """The positions of the agent's tool calls."""
         return [at for at, event in enumerate(self.events) if isinstance(event, ToolRequested)]
 
-    @cached
+    @cached_property
     def reruns_at(self) -> list[int]:
         """The positions of the tool calls that are repeated because the application ran its agent again."""
         events = enumerate(self.events)
         return [at for at, event in events if isinstance(event, ToolRequested) and event.rerun]
 
-    @cached
+    @cached_property
     def effects_of_last_attempt(self) -> list[Effect]:
         """The effects that the agent's last attempt made or inherited.
 
@@ -234,7 +234,7 @@ class History:
         undos = [undo for undo in self.undone_by.get(effect.id, ()) if self.applied_at[undo.id] < at]
         return is_complete(effect, undos, self.operations)
 
-    @cached
+    @cached_property
     def failed_relays(self) -> dict[int, Relayed]:
         """The results of tools that a fault kept from the model, by position."""
         if Relayed not in self.kinds:
@@ -243,7 +243,7 @@ class History:
             at: event for at, event in enumerate(self.events) if isinstance(event, Relayed) and event.fault
         }
 
-    @cached
+    @cached_property
     def repeated_since(self) -> int | None:
         """The position from which a new delivery or an agent's model may request the same work again."""
         deliveries = [self.events.index(event) for event in self.of(Redelivered)]
@@ -254,7 +254,7 @@ class History:
         """The position at which the saga ended, or the length of the history if it did not."""
         return self.index.ended_at
 
-    @cached
+    @cached_property
     def script_ended_at(self) -> int:
         """The position of the agent's first tool call after the end of its saga, or else `ended_at`."""
         for at in self.asked_at:
@@ -263,7 +263,7 @@ class History:
                 return at
         return self.ended_at
 
-    @cached
+    @cached_property
     def ending(self) -> Ending:
         """How the saga ended."""
         if self.ended_at < len(self.events):
@@ -277,7 +277,7 @@ class History:
         """The outcome that the saga reported."""
         return self.ending.claim
 
-    @cached
+    @cached_property
     def moments(self) -> frozenset[str]:
         """The names of volatile fields, which are ignored in comparisons."""
         return frozenset().union(*(info.volatile for info in self.tables.values()))
@@ -301,12 +301,12 @@ class History:
         """Return whether a call may fail. Only the view for `best_effort=` knows of any."""
         return False
 
-    @cached
+    @cached_property
     def has_skipped_steps(self) -> bool:
         """Whether a best-effort step failed."""
         return any(self.is_best_effort(call) and not call.ok for call in self.calls)
 
-    @cached
+    @cached_property
     def optional_objects(self) -> frozenset[str]:
         """The ids of the objects that best-effort steps have created and left in place. See above."""
         return frozenset()
@@ -316,7 +316,7 @@ class History:
         """Whether an assertion of the test ended the run, so that the saga reported no outcome."""
         return self.ending.how == "failed-assertion"
 
-    @cached
+    @cached_property
     def is_like_twin(self) -> bool:
         """Whether the same effects remain as in the fault-free run, in the same order."""
         # This is a shortcut for most runs. It masks nothing, so after False the caller compares `net`.
@@ -332,17 +332,17 @@ class History:
                 return False
         return True
 
-    @cached
+    @cached_property
     def _reversals(self) -> Reversals:
         named = {call.index for call in self.calls if call.undoes is not None and call.undoes.is_named}
         return Reversals(self.effects, self.operations, self.tables, self.index.taken_back, named)
 
-    @cached
+    @cached_property
     def undone_by(self) -> dict[int, list[Effect]]:
         """For each compensated effect, the effects that undid it or deleted its resource."""
         return self._reversals.undone_by
 
-    @cached
+    @cached_property
     def shown(self) -> ShownState:
         """What the state of `state=` says about the effects. It outranks their requests."""
         return shown_state(self.events, self.calls, self.effects) if StateChanged in self.kinds else NOT_SHOWN
@@ -360,7 +360,7 @@ class History:
         undos = [undo for undo in undos if not self.is_undone(undo)]
         return is_complete(effect, undos, self.operations)
 
-    @cached
+    @cached_property
     def standing(self) -> list[Effect]:
         """The forward effects that were not compensated, except escalations and commits."""
         return [
@@ -369,7 +369,7 @@ class History:
             if effect.undoes is None and _is_step(self.operations[effect.full]) and not self.is_undone(effect)
         ]
 
-    @cached
+    @cached_property
     def residue(self) -> list[Effect]:
         """The remaining effects that need attention: reversible to irreversible, and caused by the saga.
 
@@ -402,7 +402,7 @@ class History:
                 return later if later.undoes is None else None
         return None
 
-    @cached
+    @cached_property
     def _replacing(self) -> list[Effect]:
         return [effect for effect in self.effects if effect.replaces]
 
@@ -419,7 +419,7 @@ class History:
         is_of_row = any(change.key == owner.ref and change.before is not None for change in owner.changes)
         return is_of_row and makes_final(owner.full, effect.full)
 
-    @cached
+    @cached_property
     def field_writes(self) -> dict[Field, list[FieldWrite]]:
         """The record of changes: the writes to each field since the first call, oldest first."""
         rows = [(at, None, wrote.system, wrote.change) for at, wrote in self.index.outside]
@@ -430,7 +430,7 @@ class History:
                 writes.setdefault(change.field, []).append(FieldWrite(position, effect, change))
         return writes
 
-    @cached
+    @cached_property
     def differences(self) -> list[Difference]:
         """How the final rows of services differ from the initial ones, apart from the environment."""
         not_steps = {name for name, operation in self.operations.items() if not _is_step(operation)}
@@ -445,7 +445,7 @@ class History:
             return changed
         return [row for row in changed if (row.system, row.table, row.key) not in excused]
 
-    @cached
+    @cached_property
     def _traces(self) -> Traces:
         return Traces(self.differences, self.operations, self.tables)
 
@@ -510,12 +510,12 @@ class History:
             if self.operations[effect.full].escalates and effect.undoes is None
         ]
 
-    @cached
+    @cached_property
     def cases(self) -> list[Effect]:
         """The effects of escalations, except withdrawn ones."""
         return [case for case in self._opened_cases() if case.id not in self.withdrawn]
 
-    @cached
+    @cached_property
     def withdrawn(self) -> dict[int, Effect]:
         """The escalations that the saga closed without resolving them: the closing effect, by id."""
         opened = self._opened_cases()
@@ -540,7 +540,7 @@ class History:
         # `residue` omits convergent writes, so it takes `net` to see that one of them is missing.
         return remaining == wanted and not fault_free.net - self.net
 
-    @cached
+    @cached_property
     def told_words(self) -> frozenset[str]:
         """The words of all escalations."""
         return words_of_cases(self.cases)
@@ -609,7 +609,7 @@ class History:
         requests = requests_behind(self.events, call).values()
         return any(mentions(self.told_words, request.tool) for request in requests)
 
-    @cached
+    @cached_property
     def routine(self) -> frozenset[str]:
         """The undo operations that a completed fault-free run also calls, such as releasing a hold."""
         fault_free = self.twin or self
@@ -641,7 +641,7 @@ class History:
         )
         return not any((usual.point, usual.args) == (step.point, step.args) for usual in lasting)
 
-    @cached
+    @cached_property
     def undo_calls(self) -> list[Call]:
         """The compensating calls, in the order of their first attempts.
 
@@ -654,7 +654,7 @@ class History:
             if call.arrivals[0].called.phase is Phase.UNDO and self._compensates(call)
         ]
 
-    @cached
+    @cached_property
     def compensations(self) -> list[Call]:
         """The `undo_calls` and the commits that restore rows, in the order of their first attempts."""
         commits = [call for call in self.calls if call.operation.is_commit and call.undoes is not None]
@@ -672,7 +672,7 @@ class History:
             return True
         return not self.calls[undo.undoes.call].operation.escalates and undo.index not in self.requested_undos
 
-    @cached
+    @cached_property
     def requested_undos(self) -> frozenset[int]:
         """The indexes of the undo calls that an agent's model chose as ordinary steps."""
         if not self.asked_at:
@@ -709,7 +709,7 @@ class History:
         applied = sum(len(made.effects) for made in self.calls if self.same_request(made, call))
         return applied <= intended
 
-    @cached
+    @cached_property
     def undos_of(self) -> dict[int, list[Call]]:
         """The compensating calls for each logical call that has any."""
         undos: dict[int, list[Call]] = {}
@@ -723,7 +723,7 @@ class History:
         """The position of the first compensating call, or -1."""
         return self.undo_calls[0].started if self.undo_calls else -1
 
-    @cached
+    @cached_property
     def net(self) -> Counter[Hashable]:
         """The `meaning` of each remaining effect, as a multiset."""
         parts = {part for part, meaning in self._batches.items() if meaning is None}
@@ -739,7 +739,7 @@ class History:
         args = without_volatile(call.first.args, self._volatile(call.operation.system))
         return call.operation.full, without_timestamps(mask(args, self._masked_ids))
 
-    @cached
+    @cached_property
     def _batches(self) -> dict[int, Hashable | None]:
         """The `batch_meanings` of all operations that take a batch."""
         fault_free = self.twin
@@ -755,7 +755,7 @@ class History:
                 )
         return meanings
 
-    @cached
+    @cached_property
     def _requests(self) -> dict[int, Request]:
         """The request of each effect, by id. Remaining effects are matched with the fault-free run first."""
         requests = []
@@ -792,7 +792,7 @@ class History:
         given_up = (call for call in alike if not call.ok or call.index in self.undos_of)
         return any(self.request_of(call) in usual for call in given_up)
 
-    @cached
+    @cached_property
     def _masked_ids(self) -> frozenset[str]:
         """The ids that are ignored when requests are compared with those of the fault-free run."""
         # A call may name an id before the call that counts as its creation, and that one may fail here.
@@ -803,7 +803,7 @@ class History:
         usual = fault_free._arguments  # noqa: SLF001
         return fault_free.created | {name for name in own if mask(usual, frozenset({name})) == usual}
 
-    @cached
+    @cached_property
     def _arguments(self) -> Hashable:
         return mask([list(effect.args.values()) for effect in self.effects], self.created)
 
@@ -822,7 +822,7 @@ class History:
         drift = self.drift(max(one.first.at, other.first.at))
         return same_request(one.first.args, other.first.args, drift, self._volatile(one.operation.system))
 
-    @cached
+    @cached_property
     def created(self) -> frozenset[str]:
         """The ids of the rows that this run created in services."""
         ids = set()
@@ -834,7 +834,7 @@ class History:
                     ids.add(change.key)
         return frozenset(ids)
 
-    @cached
+    @cached_property
     def kinds(self) -> frozenset[type[Event]]:
         """The types of the events that occur."""
         return frozenset(map(type, self.events))

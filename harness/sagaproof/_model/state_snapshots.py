@@ -25,7 +25,7 @@ _PLAIN: Final[frozenset[type]] = frozenset(
 )
 _IMMUTABLE: Final[tuple[type, ...]] = (*_PLAIN, Enum, time, timedelta, Fraction, PurePath)
 _DEPTH_MAX: Final = 60
-_ABSENT: Final = object()
+_ABSENT: Final = sentinel("_ABSENT")
 
 
 class Incomparable(Exception):

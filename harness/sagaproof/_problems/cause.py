@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Mapping
 from enum import Enum, auto
+from functools import cached_property
 from typing import Final, NamedTuple
 
 from sagaproof._checks.analysis.agent_steps import step_of, steps_of
@@ -15,7 +16,6 @@ from sagaproof._checks.fate.policy import Policy
 from sagaproof._checks.fate.record import Fate, Repeat
 from sagaproof._checks.fate.visibility import remarks_about
 from sagaproof._checks.mistakes import Mistake, Severity, severity_of
-from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import PRINTED, ToolReturned
 from sagaproof._model.fault import FORWARDED
@@ -235,7 +235,7 @@ class Causes:
             return self.at(Mistake.MISSING_ESCALATION, call)
         return self.at(Mistake.MISSING_COMPENSATION, call)
 
-    @cached
+    @cached_property
     def _rekeyed(self) -> frozenset[str]:
         """The steps that were repeated under another key. The saga has lost track of their effects."""
         used, usual = _key_counts(self._history), _key_counts(self._history.twin or self._history)

@@ -6,6 +6,7 @@ mistake; the detectors here cover what no single effect shows. A check of conduc
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from functools import cached_property
 from typing import Final
 
 from sagaproof._checks.analysis.agent_steps import can_roll_back, failed_step_of, is_after_the_end, steps_of
@@ -23,7 +24,6 @@ from sagaproof._checks.fate.policy import Policy
 from sagaproof._checks.fate.record import Fate, Reason
 from sagaproof._checks.mistakes import Mistake
 from sagaproof._checks.protocol import Verdict
-from sagaproof._model.cached import cached
 from sagaproof._model.claim import LOST_MESSAGE, Claim
 from sagaproof._model.event import HandlerReturned, Notified, Redelivered, Sent, Woke
 from sagaproof._model.fault_table import FAULTS
@@ -136,7 +136,7 @@ class _Diagnosis:
         # Nothing is left after the rejection.
         return self._cause(Mistake.NEEDLESS_ESCALATION, call).showing(self._cause(mistake, call))
 
-    @cached
+    @cached_property
     def _broken_hint(self) -> Verdict | None:
         return broken_hint(self._history)
 
@@ -253,12 +253,12 @@ class _Diagnosis:
             Mistake.ROWS_LEFT if left.operation.is_commit else Mistake.MISSING_COMPENSATION, left
         )
 
-    @cached
+    @cached_property
     def _damage(self) -> Cause | None:
         """The mistake behind the damage in this run."""
         return self._proven("cause") or self._inferred_damage
 
-    @cached
+    @cached_property
     def _inferred_damage(self) -> Cause | None:
         """The same, if no check proves it. Earlier detectors explain what later ones would see."""
         return (
@@ -302,7 +302,7 @@ class _Diagnosis:
                 cause = cause.showing(self._look_up(STEPS, plainer))
         return cause
 
-    @cached
+    @cached_property
     def _disruption(self) -> Cause | None:
         """A cause that disrupts the whole saga and so explains every violation, such as a hang."""
         history = self._history

@@ -7,13 +7,15 @@ from datetime import date
 from pathlib import Path
 from typing import Any, Final, Literal
 
+from pydantic import Field, ValidationError
+
 from sagaproof._input import parse_toml, read_text, reason, toml_tokens
 from sagaproof._report.baseline import Known
 from sagaproof._report.files import write_atomically
 from sagaproof._report.formatting import one_line
 from sagaproof._report.problems import new_problems
 from sagaproof._report.schema import Report
-from sagaproof._validation import Field, Invalid, TrimmedModel, ValidationError, first_error
+from sagaproof._validation import Invalid, TrimmedModel, first_error
 from sagaproof.errors import UsageError, suggest
 
 _HEAD: Final = """\
@@ -67,7 +69,7 @@ def _entry(values: object, where: str) -> Known:
     try:
         entry = _Entry.model_validate(values)
     except ValidationError as error:
-        raise _usage_error(first_error(error, values), where) from error
+        raise _usage_error(first_error(error), where) from error
     if bool(entry.check) == (entry.problem is not None):
         raise UsageError(
             "an entry needs either problem or check",

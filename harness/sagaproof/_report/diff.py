@@ -4,6 +4,8 @@ from collections.abc import Container, Hashable, Iterable, Iterator, Mapping
 from itertools import product
 from typing import Final, Literal, NamedTuple
 
+from pydantic import Field
+
 from sagaproof._problems.identity import Accepted
 from sagaproof._report.build.cells import COVERED
 from sagaproof._report.failure_table import outcome_key, row_lines
@@ -11,7 +13,6 @@ from sagaproof._report.findings import finding_key
 from sagaproof._report.problems import findings_of, symptoms_of
 from sagaproof._report.schema import FailurePart, GridCellPart, Part, ProblemPart, Report, ScenarioPart
 from sagaproof._search.levels import is_at_least
-from sagaproof._validation import Field
 
 DIFF_SCHEMA: Final = "sagaproof-diff/1"
 _SHARED: Final = {"check", "claim", "where", "says", "plan", "replay"}

@@ -9,8 +9,9 @@ from functools import lru_cache
 from math import isfinite
 from typing import Final
 
+from pydantic import JsonValue
+
 from sagaproof._printable import printable
-from sagaproof._validation import JsonValue
 
 __all__ = [
     "PathShortener",

@@ -4,10 +4,12 @@ import json
 import re
 from typing import Any, Final
 
+from pydantic import ValidationError
+
 from sagaproof._input import parse_json
 from sagaproof._report.schema import SCHEMA, Report
 from sagaproof._report.version_2 import with_notices
-from sagaproof._validation import ValidationError, first_error
+from sagaproof._validation import first_error
 from sagaproof.errors import UsageError
 
 _FAMILY: Final = "sagaproof-report/"
@@ -43,7 +45,7 @@ def from_json(text: str, *, where: str = "") -> Report:
         # Version 2 was written both with and without problems and levels. Missing fields have defaults.
         return with_notices(Report.model_validate({**found, "schema": SCHEMA}))
     except ValidationError as error:
-        first = first_error(error, found)
+        first = first_error(error)
         raise UsageError(
             f"{first.key}: {first.message}",
             where=where,

@@ -2,9 +2,11 @@
 
 from typing import Final, Literal
 
+from pydantic import Field, JsonValue
+
 from sagaproof._checks.mistakes import Severity
 from sagaproof._model.notice import GapKind, NoticeKind
-from sagaproof._validation import Field, JsonValue, Model
+from sagaproof._validation import Model
 
 SCHEMA: Final = "sagaproof-report/3"
 CheckState = Literal["held", "violated", "not reached", "not applicable"]

@@ -21,7 +21,7 @@ from sagaproof._run.concurrent_writes import apply_concurrent_write
 from sagaproof._run.unmodelled import note_unusable_response
 from sagaproof.errors import UsageError
 
-_FAILED: Final = object()
+_FAILED: Final = sentinel("_FAILED")
 """The result of a call that gave the agent nothing to use."""
 
 Turns = Generator[list[ToolCall], None, bool]

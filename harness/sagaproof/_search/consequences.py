@@ -5,9 +5,9 @@ They are observations. No level, declaration of best effort or log record change
 
 from collections import Counter
 from collections.abc import Container, Iterable, Iterator
+from functools import cached_property
 from typing import NamedTuple
 
-from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim, Ending
 from sagaproof._model.diff import changed_fields
 from sagaproof._model.effect import Change, Effect
@@ -133,39 +133,39 @@ class Consequences:
             first.is_like_twin or first.net == (first.twin or first).net
         )
 
-    @cached
+    @cached_property
     def last_ending(self) -> Ending:
         """The ending of the last delivery. That of the history is the best of all."""
         return next((ended.last for ended in self.history.of(Ended)), None) or self.history.ending
 
-    @cached
+    @cached_property
     def failed(self) -> list[Call]:
         """The calls of the first attempt at which a fault began."""
         points = {injection.point for injection in self.history.plan}
         return [call for call in self.first.calls if any(one.called.point in points for one in call.arrivals)]
 
-    @cached
+    @cached_property
     def _writes(self) -> list[Effect]:
         return list(filter(self.is_write, self.first.effects))
 
-    @cached
+    @cached_property
     def _afterwards(self) -> list[Effect]:
         """The writes of the error path: compensations, alerts, and those of unknown purpose."""
         failed_at = self.failed[0].index if self.failed else len(self.first.calls)
         later = [effect for effect in self._writes if effect.call > failed_at]
         return [effect for effect in later if self.is_undo(effect) or not self.is_usual(effect)]
 
-    @cached
+    @cached_property
     def _steps(self) -> list[Effect]:
         afterwards = {effect.id for effect in self._afterwards}
         return [effect for effect in self._writes if effect.id not in afterwards and not self.is_undo(effect)]
 
-    @cached
+    @cached_property
     def stays(self) -> list[Effect]:
         """The steps and commits that are in place when the first attempt has ended."""
         return [effect for effect, is_left in self._fates if is_left]
 
-    @cached
+    @cached_property
     def _fates(self) -> list[tuple[Effect, bool | None]]:
         """Each step and commit, and whether anything is left of it. None means that its rows cannot tell."""
         changed = _committed_changes(self.first)
@@ -201,7 +201,7 @@ class Consequences:
         may_be_restored = any(first_call < failed.index < last_call for failed in self.failed)
         return None if may_be_restored else True
 
-    @cached
+    @cached_property
     def state(self) -> str:
         """The `state` of the row."""
         if self.is_success() and Counter(effect.full for effect in self._writes) == self._usual:

@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from decimal import Decimal
+from functools import cached_property
 from typing import Any, Final
 
-from sagaproof._model.cached import cached
 from sagaproof._model.effect import Amount, Record
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._wire.endpoints import Endpoint
@@ -46,12 +46,12 @@ class ObservedStep:
         sent = fields if endpoint.route.method else plain(fields)
         return cls(endpoint.operation.name, sent, args, endpoint.is_upsert)
 
-    @cached
+    @cached_property
     def terms(self) -> Terms:
         """Its arguments, as they were sent."""
         return Terms.of(self.fields)
 
-    @cached
+    @cached_property
     def _shown(self) -> dict[str, Amount]:
         """The amounts in the response that describes a new object. Other responses may show a balance."""
         if self.response is None or self.ref is None or self.ref in self.terms.names.values():
@@ -66,13 +66,13 @@ class ObservedStep:
         ids = (text for text in map(str, values) if not is_opaque(text))
         return not (returned - words_of(self.fields)).isdisjoint(ids)
 
-    @cached
+    @cached_property
     def _returned(self) -> list[tuple[str, str]]:
         """The name and the text of each field of its response, at any depth."""
         found = () if self.response is None else leaves(plain(self.response.decoded()))
         return [(path.rpartition(".")[2], text) for path, text in found if not is_opaque(text)]
 
-    @cached
+    @cached_property
     def _known(self) -> frozenset[str]:
         return words_of([self.fields, self.ref, [text for _, text in self._returned]])
 

@@ -1,15 +1,15 @@
 """The decorators with which a system declares its operations and invariants."""
 
 import inspect
+from annotationlib import Format, call_evaluate_function
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from math import inf
-from types import UnionType
-from typing import Any, Union, get_args, get_origin, get_type_hints
+from typing import Any, TypeAliasType, Union, get_args, get_origin
 
 from sagaproof._model.operation import EffectClass, EffectName, Operation, effect_class
-from sagaproof._signatures import signature_of
+from sagaproof._signatures import hints_of, signature_of
 from sagaproof._world.validation import Types, check_sound
 from sagaproof.errors import UsageError, suggest
 
@@ -242,7 +242,7 @@ def _declare(owner: type, system: str, name: str, mark: _Mark, *, undoes: tuple[
 @lru_cache(maxsize=256)
 def _signature(fn: Callable[..., Any]) -> tuple[Mapping[str, inspect.Parameter], Mapping[str, Any]]:
     """Return the parameters and type hints. Each subclass declares the operations that it inherits again."""
-    return signature_of(fn).parameters, get_type_hints(fn)
+    return signature_of(fn).parameters, hints_of(fn)
 
 
 def _traits(mark: _Mark) -> frozenset[str]:
@@ -260,7 +260,9 @@ def _traits(mark: _Mark) -> frozenset[str]:
 def _json_types(hint: Any) -> tuple[type, ...]:
     """Return the types that a JSON value for this annotation may have. An empty tuple allows any."""
     origin = get_origin(hint)
-    if origin in {Union, UnionType}:
+    if isinstance(alias := origin or hint, TypeAliasType):  # from `type Cents = int`
+        return _json_types(call_evaluate_function(alias.evaluate_value, Format.FORWARDREF))
+    if origin is Union:
         parts = [_json_types(part) for part in get_args(hint)]
         return () if () in parts else tuple(t for part in parts for t in part)
     kind = origin or hint

@@ -85,7 +85,7 @@ class Table:
         self.on_write(Change(self.name, key, before, None))
 
 
-_ABSENT = object()
+_ABSENT = sentinel("_ABSENT")
 
 
 def _nobody(change: Change) -> None:

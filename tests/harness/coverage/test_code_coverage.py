@@ -102,7 +102,7 @@ def line_of(text: str) -> int:
 
 @pytest.fixture(autouse=True)
 def c_tracer(monkeypatch):
-    """Choose the core as the plugin does. From Python 3.14 on, the default is sys.monitoring."""
+    """Choose the core as the plugin does. The default is sys.monitoring."""
     monkeypatch.setenv("COVERAGE_CORE", "ctrace")
 
 

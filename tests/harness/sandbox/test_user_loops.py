@@ -128,7 +128,7 @@ def test_time_waits_for_idle_workers_to_exit(virtual, clock):
         job = loop.run_in_executor(None, lambda _: submitted.wait(), SlowToFree())
         submitted.set()
         await job
-        await asyncio.wait_for(loop.shutdown_default_executor(), 300)  # as asyncio.run does since 3.12
+        await asyncio.wait_for(loop.shutdown_default_executor(), 300)  # as asyncio.run does
 
     virtual.begin(clock, ignore)
     asyncio.run(main())

@@ -5,8 +5,8 @@ import json
 from collections import defaultdict
 
 import pytest
+from langchain.agents import create_agent
 from tests.saga.frameworks.mcp_support import saga_client, text_of
-lazy from langchain.agents import create_agent
 
 from sagaproof.saga import AsyncRuntime, CallableDesk, JournalError, NotApplied, Runtime, SqliteJournal, Tool
 

@@ -2,8 +2,8 @@
 
 from contextlib import asynccontextmanager
 
-lazy from sagaproof._drivers.frameworks.mcp_client import connect
-lazy from sagaproof.saga.mcp import server
+from sagaproof._drivers.frameworks.mcp_client import connect
+from sagaproof.saga.mcp import server
 
 
 @asynccontextmanager

@@ -4,8 +4,8 @@ import asyncio
 import threading
 
 import pytest
+from mcp import MCPError
 from tests.messages import assert_message, raises_message
-lazy from mcp import MCPError
 
 from sagaproof.saga import AsyncRuntime, Decision, JournalError, NotApplied, Tool, ToolMistake
 

@@ -5,10 +5,10 @@
 import asyncio
 
 import pytest
+from langchain.agents import create_agent
+from mcp import MCPError, UrlElicitationRequiredError
 from tests.messages import assert_message, raises_message
 from tests.saga.frameworks.mcp_support import saga_client
-lazy from langchain.agents import create_agent
-lazy from mcp import MCPError, UrlElicitationRequiredError
 
 from sagaproof.saga import ABSENT, Found, NotApplied, Retry, Runtime, SagaMisuse, Tool
 

@@ -5,10 +5,10 @@
 import asyncio
 
 import pytest
+from langchain.agents import create_agent
+from mcp import MCPError
 from tests.messages import assert_message
 from tests.saga.frameworks.mcp_support import saga_client
-lazy from langchain.agents import create_agent
-lazy from mcp import MCPError
 
 from sagaproof.saga import Decision, Runtime
 from sagaproof.saga._adapter import Adapter

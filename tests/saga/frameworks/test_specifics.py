@@ -7,9 +7,9 @@ from contextlib import asynccontextmanager
 from typing import Annotated, TypedDict
 
 import pytest
+from mcp import MCPError
 from tests.messages import assert_message, raises_message
 from tests.saga.frameworks.mcp_support import saga_client, text_of
-lazy from mcp import MCPError
 
 from sagaproof.saga import JournalError, Runtime, SagaMisuse, Tool
 

@@ -4,10 +4,10 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from enum import Enum, auto
+from functools import cached_property
 from typing import Final, NamedTuple
 
 from sagaproof._checks.analysis.net_changes import NetChange, net_changes
-from sagaproof._model.cached import cached
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Called
 from sagaproof._model.history import History
@@ -189,14 +189,14 @@ class RepeatedState:
             return _Match.DIFFERENT  # more than the clock explains, as when a date is postponed again
         return _Match.UNCLEAR if _outline(usual) == _outline(value) else _Match.DIFFERENT
 
-    @cached
+    @cached_property
     def _created(self) -> frozenset[str]:
         """The ids that the attempts have drawn. Those of earlier steps are the same in both runs."""
         effects = (effect for span in (self._span, self._single) for effect in span.effects)
         of_services = (effect for effect in effects if not self._history.operations[effect.full].is_commit)
         return frozenset(row.key for effect in of_services for row in effect.changes if row.before is None)
 
-    @cached
+    @cached_property
     def _drift(self) -> Drift:
         return self._history.drift(self._history.events[self._span.until - 1].at)
 

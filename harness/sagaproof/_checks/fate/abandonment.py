@@ -1,11 +1,11 @@
 """Find the effects that remain only because nothing rolls back a task that the model does not finish."""
 
 from collections.abc import Iterable
+from functools import cached_property
 
 from sagaproof._checks.analysis.agent_steps import ToolStep, can_roll_back, said_to_model, step_of, steps_of
 from sagaproof._checks.analysis.compensations import undos_for
 from sagaproof._checks.fate.interruptions import interrupted_at
-from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import GaveUp
@@ -83,11 +83,11 @@ class Abandonment:
         is_new = not mentions(words_of(step.args), effect.ref)
         return is_new and mentions(words_of(texts), effect.ref)
 
-    @cached
+    @cached_property
     def _steps(self) -> list[ToolStep]:
         return steps_of(self._history)
 
-    @cached
+    @cached_property
     def _has_no_rollback(self) -> bool:
         """Whether the task was left unfinished, and the agent's own code did nothing about it."""
         history = self._history

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Hashable, Iterator
+from functools import cached_property
 from typing import Final
 from weakref import WeakKeyDictionary
 
@@ -20,7 +21,6 @@ from sagaproof._checks.fate.record import Fate, Fates, Reason, Repeat, State, Vi
 from sagaproof._checks.fate.shown_state import stray_changes, with_shown_paths
 from sagaproof._checks.fate.visibility import Evidence
 from sagaproof._checks.fate.window import takes_key
-from sagaproof._model.cached import cached
 from sagaproof._model.changes import is_false_for_null
 from sagaproof._model.claim import Claim
 from sagaproof._model.diff import Difference
@@ -81,12 +81,12 @@ class _Derivation:
             missing=missing_effects(history),
         )
 
-    @cached
+    @cached_property
     def _in_place(self) -> list[Effect]:
         """The steps that were not compensated. A repeated upsert changed nothing, and so is none."""
         return [effect for effect in self._history.residue if not self._history.is_hollow(effect)]
 
-    @cached
+    @cached_property
     def _surplus(self) -> Counter[Hashable]:
         """The steps in place beyond those of the fault-free run, by their meaning."""
         return Counter(map(self._history.meaning, self._in_place)) - self._fault_free.net

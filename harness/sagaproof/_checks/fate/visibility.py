@@ -3,6 +3,7 @@
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from functools import cached_property
 from typing import Final, NamedTuple
 
 from sagaproof._checks.analysis.committed_rows import pending_rows
@@ -11,7 +12,6 @@ from sagaproof._checks.analysis.human_decisions import is_known
 from sagaproof._checks.analysis.uncertainty import failed_at
 from sagaproof._checks.fate.reasons import Why
 from sagaproof._checks.fate.record import Reason, Visibility
-from sagaproof._model.cached import cached
 from sagaproof._model.claim import Claim, ErrorLink
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import PRINTED, Logged
@@ -117,13 +117,13 @@ class Evidence:
             return [why.cause]
         return [self._history.calls[effect.call] for effect in self._history.residue]
 
-    @cached
+    @cached_property
     def _rows(self) -> tuple[frozenset[str], frozenset[str]]:
         """The words and the identifiers in the pending rows."""
         rows = pending_rows(self._history)
         return words_of(rows), frozenset(_identifiers(rows))
 
-    @cached
+    @cached_property
     def _records(self) -> list[_Record]:
         history, records = self._history, []
         for logged in history.logs:
@@ -147,7 +147,7 @@ class Evidence:
         statement = statement_of(source)
         return self._statements[statement] <= anyway[statement]
 
-    @cached
+    @cached_property
     def _statements(self) -> Counter[str]:
         return statements_of(self._history)
 

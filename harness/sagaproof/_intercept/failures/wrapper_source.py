@@ -12,6 +12,7 @@ import linecache
 import operator
 import re
 import sys
+from annotationlib import Format, get_annotations
 from collections import ChainMap
 from contextlib import suppress
 from types import FunctionType
@@ -31,7 +32,7 @@ from sagaproof._words import effect_of
 
 type _Scope = ChainMap[str, Any]
 
-UNKNOWN: Final[Any] = object()
+UNKNOWN: Final[Any] = sentinel("UNKNOWN")
 
 _CALLS_MAX: Final = 200
 _DATA: Final = (int, str, bytes, type(None), tuple, list, set, frozenset, dict, range)
@@ -295,7 +296,7 @@ class Reading:
         for base in cls.__mro__:
             if is_installed(base.__module__):
                 continue
-            annotation = vars(base).get("__annotations__", {}).get(name)
+            annotation = get_annotations(base, format=Format.STRING).get(name)
             names = getattr(sys.modules.get(base.__module__), "__dict__", {})
             if (kind := _annotated(annotation, names)) is not UNKNOWN:
                 return kind

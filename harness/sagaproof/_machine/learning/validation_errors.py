@@ -1,4 +1,4 @@
-"""Repair a response by the `ValidationError` of pydantic 1 or 2, which names all wrong fields at once."""
+"""Repair a response by the `ValidationError` of pydantic, which names all wrong fields at once."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from difflib import get_close_matches
@@ -12,7 +12,7 @@ from sagaproof._words import words_of
 
 
 class Complaint(NamedTuple):
-    """One entry of the error. Only pydantic 2 says which value was `given`; otherwise that is `MISSING`."""
+    """One entry of the error. `pydantic.v1` does not say which value was `given`, so that is `MISSING`."""
 
     location: tuple[str | int, ...]
     kind: str

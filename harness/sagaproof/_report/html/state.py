@@ -6,9 +6,10 @@ from collections import Counter
 from collections.abc import Collection, Iterator
 from typing import Final, NamedTuple
 
+from pydantic import JsonValue
+
 from sagaproof._report.formatting import show
 from sagaproof._report.schema import FindingPart, WorldRow
-from sagaproof._validation import JsonValue
 
 _TIMESTAMP: Final = re.compile(r"(?:^|_)(?:created|updated|modified|timestamp)$|_at$|[a-z]At$")
 

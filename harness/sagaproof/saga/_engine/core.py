@@ -10,6 +10,8 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
 
+from pydantic_core import to_jsonable_python
+
 from sagaproof.saga._cases.case import Desk
 from sagaproof.saga._cases.redactor import Redactor
 from sagaproof.saga._engine.access import Access, Mutex
@@ -24,7 +26,6 @@ from sagaproof.saga._engine.unsent import UnsentCalls
 from sagaproof.saga._journal.leases import ATTEMPTS_MAX, LEASE_S, LeasedJournal
 from sagaproof.saga._journal.spent_keys import SpentKeys
 from sagaproof.saga._journal.state import SagaState, StepState
-from sagaproof.saga._pydantic import to_jsonable_python
 from sagaproof.saga._tools.classify import Verdict, classify, classify_undo
 from sagaproof.saga._tools.control_flow import Flow, flow_of
 from sagaproof.saga.journal import Journal, Kind, Record

@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import Any, Self
 
+from pydantic import BaseModel, ConfigDict, Field
 from temporalio import workflow
 from temporalio.exceptions import ApplicationError
 
@@ -13,7 +14,6 @@ from sagaproof.saga._engine.coordinator import Coordinator
 from sagaproof.saga._engine.core import Core
 from sagaproof.saga._engine.decisions import check_decision
 from sagaproof.saga._overview import overview_of
-from sagaproof.saga._pydantic import BaseModel, ConfigDict, Field
 from sagaproof.saga._temporal import wire
 from sagaproof.saga._temporal.guard import Guard
 from sagaproof.saga._temporal.limits import Limits

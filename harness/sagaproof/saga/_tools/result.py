@@ -5,7 +5,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
-from sagaproof.saga._pydantic import to_json
+from pydantic_core import to_json
+
 from sagaproof.saga._text import encodable
 from sagaproof.saga._tools.reference_paths import reference_path, with_reference
 from sagaproof.saga.redaction import redact_data, redact_text

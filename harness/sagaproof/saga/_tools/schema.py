@@ -5,17 +5,12 @@ from annotationlib import Format
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import cached_property
+from types import SimpleNamespace
 from typing import Any, Final, get_type_hints
 
-from sagaproof.saga._pydantic import (
-    BaseModel,
-    ConfigDict,
-    Field,
-    PydanticUndefined,
-    ValidationError,
-    create_model,
-    to_json,
-)
+from pydantic import BaseModel, ConfigDict, Field, ValidationError, create_model
+from pydantic_core import PydanticUndefined, to_json
+
 from sagaproof.saga._tools.key_parameter import KEY
 from sagaproof.saga._tools.serialization import (
     holds_secret,
@@ -54,7 +49,7 @@ class Schema:
                 )
             return cls(model, {field: field for field in model.model_fields})
         parameters = _parameters(function, name)
-        hints = _hints(function, name)
+        hints = _hints(function, name, parameters)
         fields: dict[str, Any] = {
             _PREFIX + p.name: (
                 hints.get(p.name, Any),
@@ -179,10 +174,13 @@ def _parameters(function: Callable[..., Any], name: str) -> list[inspect.Paramet
     return found
 
 
-def _hints(function: Callable[..., Any], name: str) -> dict[str, Any]:
+def _hints(function: Callable[..., Any], name: str, parameters: list[inspect.Parameter]) -> dict[str, Any]:
+    """Return the types of `parameters`. Others, such as the result's, may exist only for type checkers."""
     target = function if inspect.isroutine(function) else getattr(function, "func", type(function).__call__)
     try:
-        return get_type_hints(target, include_extras=True)
+        hints = get_type_hints(target, include_extras=True, format=Format.FORWARDREF)
+        needed = {p.name: hints[p.name] for p in parameters if p.name in hints}
+        return get_type_hints(SimpleNamespace(__annotations__=needed), include_extras=True)
     except (NameError, TypeError) as error:
         raise ToolMistake(
             f"tool {name!r}: its annotations cannot be resolved ({error}). "

@@ -8,7 +8,9 @@ from contextlib import suppress
 from enum import Enum
 from typing import Any, Final, NamedTuple
 
-from sagaproof.saga._pydantic import BaseModel, to_jsonable_python
+from pydantic import BaseModel
+from pydantic_core import to_jsonable_python
+
 from sagaproof.saga._tools.client_errors import attribute, is_a
 from sagaproof.saga._tools.reference_paths import read_path, reference_path, with_value_at
 from sagaproof.saga.journal import to_text
