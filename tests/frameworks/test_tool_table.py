@@ -185,10 +185,13 @@ def test_a_row_says_what_stays_what_the_model_gets_and_what_its_retry_does():
 
 
 @pytest.mark.parametrize(
-    ("tool", "rule"), [(create_unless_found, "failed-read"), (replace_card, "early-removal")]
+    ("tool", "check", "problem"),
+    [(create_unless_found, "failed-read", "ignored-failure"), (replace_card, "early-removal", "lost-data")],
 )
-def test_the_rules_of_the_audit_judge_a_tool_call(tool, rule):
-    assert rule in {finding.check for finding in result_of(server_of(tool)).findings}
+def test_a_failed_read_and_an_early_removal_are_problems(tool, check, problem):
+    scenario = result_of(server_of(tool))
+    assert check in {finding.check for finding in scenario.findings}
+    assert problem in problems(scenario)
 
 
 @pytest.mark.parametrize(

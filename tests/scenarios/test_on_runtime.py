@@ -36,7 +36,9 @@ def test_every_check_is_reached_on_the_runtime_and_none_finds_anything() -> None
     # They declare no database and no event handler, and run one saga at a time.
     not_declared = {"rows-match-outcome", "commit-before-pivot", "same-as-serial", "events-handled"}
     of_a_model_api = {"whole-calls-only"}  # their tool calls come from scripts
-    assert {check.slug for check in ALL} - held == of_the_user | not_done | not_declared | of_a_model_api
+    without_rollback = {"failed-read", "early-removal"}  # the runtime can always give up
+    unreached = of_the_user | not_done | not_declared | of_a_model_api | without_rollback
+    assert {check.slug for check in ALL} - held == unreached
 
 
 @pytest.mark.parametrize("name", [pytest.param("goodwill-parallel", marks=pytest.mark.soak), "order-runtime"])

@@ -38,7 +38,8 @@ class Traits:
         shows: How far a violation proves that mistake. `conduct` is a mistake of its own, whatever else
             went wrong in the run. A `disruption` explains all other violations of the run, and a `cause`
             explains the symptoms. For a `symptom`, or a `leftover`, which is a symptom in the fate of an
-            effect, the mistake is only the last resort.
+            effect, the mistake is only the last resort. A `suspicion` rests on the order of calls alone, so
+            it names its mistake only if no other check has found a specific one.
         scope: With `world.together`, whether it judges each `saga` or the whole `run`. A `single` check is
             skipped there.
         needs_journal: Whether it assumes that the saga can read its own records.
@@ -53,7 +54,7 @@ class Traits:
 
     level: Literal["basic", "strict"]
     mistake: Mistake | None
-    shows: Literal["conduct", "disruption", "cause", "symptom", "leftover"]
+    shows: Literal["conduct", "disruption", "cause", "symptom", "leftover", "suspicion"]
     _: KW_ONLY
     scope: Literal["saga", "run", "single"]
     needs_journal: bool

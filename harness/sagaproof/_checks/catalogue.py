@@ -13,9 +13,11 @@ from sagaproof._checks.builtin.compensated_is_clean import CompensatedIsClean
 from sagaproof._checks.builtin.completed_is_complete import CompletedIsComplete
 from sagaproof._checks.builtin.corrupt_journal_is_loud import CorruptJournalIsLoud
 from sagaproof._checks.builtin.desk_failure_survives import DeskFailureSurvives
+from sagaproof._checks.builtin.early_removal import EarlyRemoval
 from sagaproof._checks.builtin.empty_undo_succeeds import EmptyUndoSucceeds
 from sagaproof._checks.builtin.errors_classified import ErrorsClassified
 from sagaproof._checks.builtin.events_handled import EventsHandled
+from sagaproof._checks.builtin.failed_read import FailedRead
 from sagaproof._checks.builtin.forward_after_pivot import ForwardAfterPivot
 from sagaproof._checks.builtin.full_picture import FullPicture
 from sagaproof._checks.builtin.late_effect_fenced import LateEffectFenced
@@ -75,6 +77,8 @@ def checks(
         TruthfulClaim(),
         TruthfulToAgent(),
         WholeCallsOnly(),
+        FailedRead(),
+        EarlyRemoval(),
         RestIsRest(),
         SameAsTwin(),
         SameAsSerial(),

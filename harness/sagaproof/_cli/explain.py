@@ -17,12 +17,10 @@ from rich.text import Text
 from sagaproof._api.registry import Planted, planted
 from sagaproof._checks import catalogue
 from sagaproof._checks.mistakes import Mistake, title_of
-from sagaproof._checks.rules.catalogue import RULES, Rule
 from sagaproof._cli.common import Output
 from sagaproof._cli.listing import fault_data
 from sagaproof._cli.problem_pages import problem_page, warning_page
 from sagaproof._model.fault_table import FAULTS
-from sagaproof._problems.advice import OPERATIONS
 from sagaproof._problems.warnings import WARNINGS
 from sagaproof._report.check_docs import Explanation, error_pages, explanations
 from sagaproof._search.levels import LEVELS, Profile
@@ -77,8 +75,6 @@ def _pages() -> Iterator[tuple[str, Callable[[], str]]]:
         yield kind, partial(warning_page, kind)
     for slug, check in explanations().items():
         yield slug, partial(_check_page, check)
-    for slug, rule in RULES.items():
-        yield slug, partial(_rule_page, rule)
     for state in sometimes():
         yield state.slug, partial(_sometimes_page, state)
     for name, level in LEVELS.items():
@@ -102,15 +98,6 @@ def _other_ids() -> Iterator[tuple[str, str]]:
 def _check_page(check: Explanation) -> str:
     parts = [f"# {check.slug}", f"**{check.effect}**", "\n".join(_facts(check)), check.page.strip()]
     return "\n\n".join([*parts, _skip_hint(check), "## Exact definition", check.exactly]) + "\n"
-
-
-def _rule_page(rule: Rule) -> str:
-    paragraphs = (
-        f"A rule of the audit, which reports the problem `{rule.mistake}`: {rule.title.format('a call')}.",
-        "## The fix",
-        rule.fix.replace(OPERATIONS, "the call"),
-    )
-    return "\n\n".join([f"# {rule.slug}", *(textwrap.fill(text, _WIDTH) for text in paragraphs)]) + "\n"
 
 
 def _sometimes_page(state: Sometimes) -> str:

@@ -7,8 +7,7 @@ from typing import Final
 from sagaproof._checks.catalogue import TRAITS
 from sagaproof._checks.fate.policy import Kind
 from sagaproof._checks.mistakes import Mistake, severity_text, title_of
-from sagaproof._checks.rules.catalogue import RULES
-from sagaproof._problems.advice import OPERATIONS, general_advice
+from sagaproof._problems.advice import general_advice
 from sagaproof._problems.warnings import WARNINGS
 from sagaproof._report.check_docs import explanations
 
@@ -28,9 +27,6 @@ def problem_page(mistake: Mistake) -> str:
     if mistake in EXAMPLES:
         check = explanations()[EXAMPLES[mistake]]
         parts += ["## An example", check.section("The bug"), check.section("The fix")]
-    if rules := [rule for rule in RULES.values() if rule.mistake is mistake]:
-        cases = (f"{_headline(rule.title.format('a call'))} {rule.fix}" for rule in rules)
-        parts += ["## In an audit", *(_filled(case.replace(OPERATIONS, "the call")) for case in cases)]
     parts.append(f'To accept this problem in a test: `@explore(accept={{"{mistake}": "the reason"}})`.')
     return "\n\n".join(parts) + "\n"
 

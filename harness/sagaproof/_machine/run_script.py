@@ -9,9 +9,8 @@ from functools import cache, cached_property
 from itertools import groupby
 from typing import ClassVar, Final, NamedTuple
 
-from sagaproof._checks.mistakes import impact_order, is_specific
-from sagaproof._checks.protocol import Verdict, violated
-from sagaproof._machine.tool_action import rulings_of_last_call
+from sagaproof._checks.mistakes import impact_order
+from sagaproof._checks.protocol import Verdict
 from sagaproof._model.event import AtPoint
 from sagaproof._model.fault import Fault, Observed, applicable
 from sagaproof._model.fault_table import FAULTS
@@ -147,14 +146,6 @@ class ScriptRuns:
         if self._judge.errors:
             raise InternalError(self._judge.errors[0].text)
         causes = self._judge.diagnose(history, verdicts.violations)
-        # The checks know the declarations, so a rule only adds what they have passed.
-        is_clean = not any(is_specific(cause.mistake) for cause in causes)
-        for rule, faulted, harm in rulings_of_last_call(history)[:1] if is_clean else ():
-            call = harm.step.call
-            verdict = violated(harm.says, calls=list(dict.fromkeys((call.index, faulted.failed.call.index))))
-            verdicts = Verdicts({**verdicts.violations, rule.slug: verdict}, verdicts.passed)
-            name = call.operation.full
-            causes += (Cause(rule.mistake.value, name, call.first.site, name),)
         problems: dict[Kind, tuple[str, Cause]] = {}
         for slug, cause in sorted(
             zip(verdicts.violations, causes, strict=True),

@@ -232,11 +232,7 @@ class _Table:
     def answers(self) -> ToolAnswers:
         """Return what the runs have shown. An answer is None if no run could give it."""
         actions = [action for _, action in self._faulted]
-        rows = []
-        for action in actions:
-            if (row := action.row(is_required=True)) is not None:
-                warnings = (one.warning for one in action.rulings() if not one.is_problem)
-                rows.append(row._replace(warnings=tuple(warnings)))
+        rows = [row for action in actions if (row := action.row(is_required=True)) is not None]
         results = [action.result for action in actions if action.result is not None]
         answers = ToolAnswers(
             self._tool,

@@ -110,8 +110,8 @@ _GENERAL: Final[dict[str, str]] = {
         Before the saga raises, cancel or await each task that it started, for example with
         asyncio.TaskGroup. A plain asyncio.gather leaves the others running when one fails.""",
     _M.LOST_DATA: """
-        Remove an old value or a record only after the call that it depends on has succeeded. Rewind a stream
-        before each attempt.""",
+        Remove the old value last, after the call that replaces it has succeeded. If it has to go first,
+        restore it when that call fails.""",
     _M.EXPIRED_KEY: """
         Stop retrying {operations} before the service forgets the key. After that, look the object up
         instead. {report}""",
@@ -500,6 +500,9 @@ def _how_to_declare(conduct: Conduct) -> str:
 
 
 def _ignored_failure(operation: Operation, _operations: Operations, conduct: Conduct) -> Iterator[str]:
+    if conduct.took_for_answer:
+        yield "Treat only the service's own 'not found' as absence, and report any other error to the model."
+        return
     if conduct.undeclared_fallbacks:
         yield _how_to_declare(conduct)
         yield "Otherwise compensate the earlier steps after a failure of {operations}, and report it."

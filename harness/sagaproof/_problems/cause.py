@@ -77,6 +77,7 @@ class Conduct(NamedTuple):
         printed_by: If it has only printed the failure of the call, the dotted name of the function
             that prints, which is empty if it is not known.
         compounds: For a duplicate, whether its request builds on the effect of the first.
+        took_for_answer: Whether it went on after a failed read as if that had found nothing.
     """
 
     repeat: Repeat | None = None
@@ -103,6 +104,7 @@ class Conduct(NamedTuple):
     haste: Haste | None = None
     printed_by: str | None = None
     compounds: bool = False
+    took_for_answer: bool = False
 
 
 class Cause(NamedTuple):
@@ -118,7 +120,6 @@ class Cause(NamedTuple):
             fails to compensate it after a timeout.
         conduct: What the code did about the call.
         has_amount: Whether the request of the step has a sum of money, declared or not.
-        known_severity: The severity, if a rule has seen more of the harm than the mistake says.
         shows: The plainer statements that the same findings prove. See `identity.py`.
         costliest: The same mistake at a later step of the run, if that one does more harm. It decides the
             title, the severity and the fix. Problems are grouped and accepted by the first step alone.
@@ -131,7 +132,6 @@ class Cause(NamedTuple):
     unless: tuple[str, ...] = ()
     conduct: Conduct = Conduct()
     has_amount: bool = False
-    known_severity: Severity | None = None
     shows: tuple[Symptom, ...] = ()
     costliest: Cause | None = None
 
@@ -155,7 +155,7 @@ class Cause(NamedTuple):
             return self.costliest.severity(operations)
         step = operations.get(self.step)
         is_costly = step is not None and is_declared_costly(step)
-        return self.known_severity or severity_of(self.mistake, is_costly=is_costly or self.has_amount)
+        return severity_of(self.mistake, is_costly=is_costly or self.has_amount)
 
 
 class Causes:

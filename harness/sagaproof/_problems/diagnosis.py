@@ -22,7 +22,7 @@ from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.duplicates import who_repeated
 from sagaproof._checks.fate.policy import Policy
 from sagaproof._checks.fate.record import Fate, Reason
-from sagaproof._checks.mistakes import Mistake
+from sagaproof._checks.mistakes import Mistake, is_specific
 from sagaproof._checks.protocol import Verdict
 from sagaproof._model.claim import LOST_MESSAGE, Claim
 from sagaproof._model.event import HandlerReturned, Notified, Redelivered, Sent, Woke
@@ -89,6 +89,8 @@ class _Diagnosis:
         return self._cause(slug, call) if mistake is None else self._built_in_cause(slug, mistake, call)
 
     def _built_in_cause(self, slug: str, mistake: Mistake, call: Call | None) -> Cause:
+        if TRAITS[slug].shows == "suspicion":
+            return self._suspected(mistake, call)
         is_about_leftovers = TRAITS[slug].shows == "leftover" or mistake in _ALSO_ABOUT_LEFTOVERS
         no_rollback = self._no_rollback(mistake) if is_about_leftovers else None
         if cause := no_rollback or self._disruption:
@@ -101,6 +103,16 @@ class _Diagnosis:
         if mistake is Mistake.SILENT_COMPENSATION_FAILURE and fates:
             return self._compensation_past_pivot() or self._look_up(FAILED_COMPENSATIONS, fates[0])
         return self._cause_of_damage(slug, mistake, call, fates)
+
+    def _suspected(self, mistake: Mistake, call: Call | None) -> Cause:
+        """Return what the other checks have found in this run, or else the suspected mistake."""
+        for slug in self._violations:
+            is_proven = slug not in TRAITS or TRAITS[slug].shows != "suspicion"
+            if is_proven and is_specific((cause := self.cause_of(slug)).mistake):
+                return cause
+        assert call is not None
+        name, conduct = call.operation.full, Conduct(took_for_answer=not call.operation.writes)
+        return Cause(mistake.value, name, call.first.site, name, conduct=conduct)
 
     def _cause_of_damage(
         self, slug: str, mistake: Mistake, call: Call | None, fates: Sequence[Fate]

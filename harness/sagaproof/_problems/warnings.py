@@ -34,8 +34,7 @@ WARNINGS: Final[dict[Kind, Meaning]] = {
     ),
     "duplicate": Meaning(
         "a call can be applied twice, but your code does not choose to repeat it, or it may be harmless",
-        "If the client library retries by default, send an idempotency key or turn its retries off. If the "
-        "audit could not tell whether the call creates anything, keep the test and declare its effect.",
+        "If the client library retries by default, send an idempotency key or turn its retries off.",
     ),
     "interrupted": Meaning(
         "a step stays in place if the agent is cut off from its model, and the saga reports that",

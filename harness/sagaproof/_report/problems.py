@@ -4,7 +4,6 @@ from collections.abc import Container, Iterable, Sequence
 from math import inf
 
 from sagaproof._checks.mistakes import SEVERITIES, impact_order, severity_of, title_of
-from sagaproof._checks.rules.catalogue import RULES
 from sagaproof._model.plan import Plan
 from sagaproof._problems.advice import OPERATIONS
 from sagaproof._problems.identity import Accepted, Symptom
@@ -150,8 +149,6 @@ def _named(one: OccurrencePart) -> PlacePart:
 
 
 def _title(lead: OccurrencePart) -> str:
-    if lead.example.check in RULES:
-        return RULES[lead.example.check].title.format(lead.step)
     named = _named(lead)
     return title_of(lead.mistake, named.step, named.location.operation if named.location else "")
 

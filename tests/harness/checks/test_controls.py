@@ -123,6 +123,8 @@ def test_the_careful_saga_is_clean_under_any_pair_of_faults_and_reaches_every_ch
         "one-irreversible-per-step",  # no agent feeds it
         "truthful-to-agent",  # so that nobody is told anything on the way
         "whole-calls-only",  # and no response of a model is cut off
+        "failed-read",  # nor does a tool call fail
+        "early-removal",
         "written-ahead",  # it has no recovery
         "recovery-idempotent",
         "nothing-forgotten",

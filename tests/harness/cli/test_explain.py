@@ -18,7 +18,6 @@ from sagaproof._api.failure import CampaignFailed
 from sagaproof._checks import catalogue
 from sagaproof._checks.fate.policy import Kind
 from sagaproof._checks.mistakes import Mistake
-from sagaproof._checks.rules.catalogue import RULES
 from sagaproof._cli import main as cli
 from sagaproof._cli.explain import explanation_page, print_explanation
 from sagaproof._cli.problem_pages import EXAMPLES
@@ -75,7 +74,6 @@ def test_every_id_in_the_source_has_a_page() -> None:
         *Mistake,
         *get_args(WarningPart.model_fields["kind"].annotation),
         *(check.slug for check in catalogue.ALL),
-        *RULES,
         *pruning.RULES,
         *error_pages(),
         *LEVELS,
@@ -97,7 +95,7 @@ def test_every_id_that_a_problem_can_have_is_explained(capsys: pytest.CaptureFix
             if isinstance(node, ast.Assign) and getattr(node.targets[0], "id", "") == "slug":
                 checks |= {node.value.value} if isinstance(node.value, ast.Constant) else set()
     assert checks > {"no-leftovers", *(check.slug for check in catalogue.ALL)}
-    for name in (*Mistake, *(rule.mistake for rule in RULES.values()), *checks):
+    for name in (*Mistake, *checks):
         assert explain_command(name) == f"sagaproof explain {name}"
         assert cli.main(["explain", name]) == 0
         assert f"# {name}\n" in capsys.readouterr().out

@@ -12,7 +12,6 @@ from sagaproof import ToolError, explore
 from sagaproof._checks import catalogue
 from sagaproof._checks.fate.record import Repeat
 from sagaproof._checks.mistakes import Mistake
-from sagaproof._checks.rules.catalogue import RULES
 from sagaproof._model.fault import CALLABLE
 from sagaproof._model.operation import EffectClass, Operation, Vendor
 from sagaproof._problems.advice import advice_for
@@ -207,7 +206,6 @@ def test_a_fix_has_at_most_three_sentences(mistake):
         fixes.add(
             advice_for(Cause(mistake, "shop.buy", conduct=conduct), operations, "strict", engine=engine)
         )
-    fixes.update(rule.fix for rule in RULES.values() if rule.mistake is mistake)
     assert [fix for fix in fixes if not 1 <= sentences(fix) <= 3] == []
     assert [fix for fix in fixes if re.search(r"{(?!operations})\w+}", fix)] == []
 

@@ -4,7 +4,6 @@ import linecache
 from collections.abc import Collection
 from dataclasses import replace
 
-from sagaproof._checks.rules.catalogue import RULES
 from sagaproof._model.finding import Finding
 from sagaproof._model.history import Call, History
 from sagaproof._model.redacted_names import redacted_name
@@ -35,9 +34,7 @@ def occurrence_part(
         _, costliest_location = _blame(cause.costliest, example, sites)
         costliest = PlacePart(step=cause.costliest.step, location=costliest_location)
     advice = ""
-    if example.check in RULES:
-        advice = RULES[example.check].fix
-    elif history is not None:
+    if history is not None:
         is_machine = campaign.sample is not None
         named = cause.costliest or cause
         advice = advice_for(
@@ -86,7 +83,7 @@ def _blamed_call(cause: Cause, history: History, about: Collection[int]) -> Call
 
 
 def _location(cause: Cause, call: Call | None, history: History | None, sites: PathShortener) -> LocationPart:
-    """Locate a cause. Without a `call`, it is one that only the fault-free run makes, or a rule's place."""
+    """Locate a cause. Without a `call`, it is one that only the fault-free run makes."""
     if call is None and history is not None:
         call = _blamed_call(cause, history.twin or history, ())
     place = place_of_step(cause.site.split(" < ") if call is None else places_of(call), history)

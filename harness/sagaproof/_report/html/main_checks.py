@@ -69,7 +69,7 @@ def _main_check(check: _Check, report: Report, problems: Sequence[ProblemView]) 
 
 
 def _violates(problem: ProblemView, check: _Check) -> bool:
-    """Another check, or a rule of the audit, can find the same mistake."""
+    """Another check can find the same mistake."""
     shown = {symptom.problem for some in symptoms_of(problem.part) for symptom in some}
     return check.mistake in shown or any(finding.check == check.slug for _, finding in problem.findings)
 

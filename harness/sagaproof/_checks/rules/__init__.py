@@ -1,1 +1,0 @@
-"""The rules that judge an action without declarations, by comparing its runs."""
