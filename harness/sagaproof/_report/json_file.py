@@ -7,13 +7,12 @@ from typing import Any, Final
 from pydantic import ValidationError
 
 from sagaproof._input import parse_json
+from sagaproof._report.migration import OLDER_SCHEMAS, migrated
 from sagaproof._report.schema import SCHEMA, Report
-from sagaproof._report.version_2 import with_notices
 from sagaproof._validation import first_error
 from sagaproof.errors import UsageError
 
 _FAMILY: Final = "sagaproof-report/"
-_PREVIOUS_SCHEMA: Final = "sagaproof-report/2"
 _PREFIX: Final = f'{{"schema":"{_FAMILY}'
 _LITERALS: Final = ("true", "false", "null")
 _PARTIAL_NUMBER: Final = re.compile(r"-|\.|[eE][+-]?")
@@ -39,11 +38,10 @@ def from_json(text: str, *, where: str = "") -> Report:
     except ValueError as error:
         raise _syntax_error(text, error, where) from error
     schema = found.get("schema") if isinstance(found, dict) else None
-    if schema not in (SCHEMA, _PREVIOUS_SCHEMA):
+    if schema not in (SCHEMA, *OLDER_SCHEMAS):
         raise _schema_error(schema, SCHEMA, where)
     try:
-        # Version 2 was written both with and without problems and levels. Missing fields have defaults.
-        return with_notices(Report.model_validate({**found, "schema": SCHEMA}))
+        return Report.model_validate(found) if schema == SCHEMA else migrated(found)
     except ValidationError as error:
         first = first_error(error)
         raise UsageError(

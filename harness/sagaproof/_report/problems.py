@@ -68,11 +68,8 @@ def _symptom_parts(groups: Iterable[tuple[Symptom, ...]]) -> tuple[tuple[Symptom
 
 
 def symptoms_of(problem: ProblemPart) -> list[tuple[Symptom, ...]]:
-    """Return the symptoms of each kind of finding of a problem. An older report has only its locations."""
-    if problem.shows:
-        return [tuple(Symptom(**dict(part)) for part in some) for some in problem.shows]
-    operations = [location.operation for location in problem.locations] or [""]
-    return [(Symptom(problem.id, operation),) for operation in operations]
+    """Return the symptoms of each kind of finding of a problem."""
+    return [tuple(Symptom(**dict(part)) for part in some) for some in problem.shows]
 
 
 def reason_to_accept(problem: ProblemPart, entries: Sequence[tuple[Accepted, str]]) -> str | None:

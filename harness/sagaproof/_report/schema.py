@@ -8,7 +8,7 @@ from sagaproof._checks.mistakes import Severity
 from sagaproof._model.notice import GapKind, NoticeKind
 from sagaproof._validation import Model
 
-SCHEMA: Final = "sagaproof-report/3"
+SCHEMA: Final = "sagaproof-report/4"
 CheckState = Literal["held", "violated", "not reached", "not applicable"]
 
 
@@ -695,15 +695,11 @@ class ConflictPart(Part):
 
 
 class GatePart(Part):
-    """The result of a gate on the whole report. `text` gives the required and the actual figure.
-
-    If it `omits_machines`, it was met by the explored tests alone, and not by all cells.
-    """
+    """The result of a gate on the whole report. `text` gives the required and the actual figure."""
 
     gate: Literal["fail-under", "require", "baseline"]
     passed: bool
     text: str
-    omits_machines: bool = False
 
 
 class Report(Part):
@@ -713,7 +709,7 @@ class Report(Part):
     again.
     """
 
-    schema_: Literal["sagaproof-report/3"] = Field(default=SCHEMA, alias="schema")
+    schema_: Literal["sagaproof-report/4"] = Field(default=SCHEMA, alias="schema")
     version: str | None = None
     scenarios: tuple[ScenarioPart, ...] = ()
     problems: tuple[str, ...] = ()

@@ -135,7 +135,7 @@ def test_the_schema_that_is_published_is_the_one_that_is_printed(capsys: pytest.
     if os.environ.get("SAGAPROOF_SCHEMA") == "write":
         PUBLISHED.write_text(text, encoding="utf-8")
     assert text == PUBLISHED.read_text("utf-8")
-    assert json.loads(text)["$id"] == json_schema()["$id"] == "sagaproof-report/3"
+    assert json.loads(text)["$id"] == json_schema()["$id"] == "sagaproof-report/4"
 
 
 def test_a_shard_is_named_on_the_command_line(capsys: pytest.CaptureFixture[str]) -> None:

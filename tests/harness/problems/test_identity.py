@@ -15,8 +15,9 @@ from sagaproof import explore
 from sagaproof._report.baseline import Known, apply_baseline
 from sagaproof._report.build.scenario import build
 from sagaproof._report.diff import difference
+from sagaproof._report.json_file import as_json, from_json
 from sagaproof._report.problems import new_problems
-from sagaproof._report.schema import LocationPart
+from sagaproof._report.schema import SCHEMA, LocationPart
 from sagaproof._search.expected_findings import Outcome
 
 CREDIT, REVERSE, MAIL = "billing.issue_credit", "billing.reverse_credit", "mail.send"
@@ -117,7 +118,8 @@ def as_filed_under(found, entries):
         )
         for id_, at in entries.items()
     )
-    return found.model_copy(update={"scenarios": (scenario.model_copy(update={"problems": problems}),)})
+    stored = found.model_copy(update={"scenarios": (scenario.model_copy(update={"problems": problems}),)})
+    return from_json(as_json(stored).replace(SCHEMA, "sagaproof-report/2", 1))
 
 
 @pytest.mark.parametrize(("_release", "name", "level", "entries"), RELEASED)

@@ -12,7 +12,7 @@ from sagaproof._report.findings import finding_key
 from sagaproof._report.gates import Gates, apply_gates
 from sagaproof._report.html.page import as_html
 from sagaproof._report.json_file import from_json
-from sagaproof._report.schema import CheckPart, GatePart, Report, ScenarioPart, ShardPart
+from sagaproof._report.schema import CheckPart, GatePart, Report, ScenarioPart, ShardPart, SymptomPart
 from sagaproof._report.text.checked import report_line
 
 ORDER, PIVOT, SILENT = SLUGS = ("reverse-order", "no-unwind-past-pivot", "no-silent-undo-failure")
@@ -36,7 +36,9 @@ def clean(*checks: CheckPart, **more: Any) -> ScenarioPart:
 def failing(mistake: str, slug: str, *checks: CheckPart) -> ScenarioPart:
     """A scenario with one problem, which the check or rule `slug` has found."""
     finding = FAILING.findings[0].model_copy(update={"check": slug})
-    problem = FAILING.problems[0].model_copy(update={"id": mistake, "findings": (finding_key(finding),)})
+    shows = ((SymptomPart(problem=mistake, operation=""),),)
+    values = {"id": mistake, "findings": (finding_key(finding),), "shows": shows}
+    problem = FAILING.problems[0].model_copy(update=values)
     return FAILING.model_copy(update={"problems": (problem,), "findings": (finding,), "checks": checks})
 
 

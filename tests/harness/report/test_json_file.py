@@ -19,7 +19,7 @@ def test_a_report_comes_back_as_it_was(report: Report) -> None:
 
 
 def test_the_schema_is_named_first(report: Report) -> None:
-    assert next(iter(json.loads(as_json(report)).items())) == ("schema", "sagaproof-report/3")
+    assert next(iter(json.loads(as_json(report)).items())) == ("schema", "sagaproof-report/4")
 
 
 def assert_contains(written, stored):
@@ -35,15 +35,22 @@ def assert_contains(written, stored):
 
 
 @pytest.mark.parametrize("folder", ["project", "06c6c12"], ids=["without problems", "with problems"])
-def test_version_2_is_read_and_written_as_version_3_without_loss(folder):
+def test_version_2_is_read_and_written_as_the_current_one_without_loss(folder):
     text = (RELEASED / folder / "saved" / "report.json").read_text(encoding="utf-8")
     stored = json.loads(text)
     assert stored.pop("schema") == "sagaproof-report/2"
 
     written = json.loads(as_json(from_json(text)))
 
-    assert written["schema"] == "sagaproof-report/3"
+    assert written["schema"] == "sagaproof-report/4"
     assert_contains(written, stored)
+
+
+def test_a_gate_of_version_3_keeps_its_result_and_text():
+    gate = {"gate": "fail-under", "passed": True, "text": "met by the explored tests only"}
+    stored = {"schema": "sagaproof-report/3", "gates": [gate | {"omits_machines": True}]}
+
+    assert json.loads(as_json(from_json(json.dumps(stored))))["gates"] == [gate]
 
 
 @pytest.mark.parametrize(

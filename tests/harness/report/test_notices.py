@@ -41,7 +41,7 @@ def as_version_2(report):
     return from_json(json.dumps(stored))
 
 
-def as_version_3(report):
+def as_current_version(report):
     return from_json(as_json(report))
 
 
@@ -49,7 +49,7 @@ def merged(*reports):
     return merge([Source(f"{number}.json", report) for number, report in enumerate(reports)])
 
 
-@pytest.fixture(params=[as_version_2, as_version_3])
+@pytest.fixture(params=[as_version_2, as_current_version])
 def stored(request):
     return request.param
 

@@ -10,7 +10,15 @@ from tests.messages import assert_any_message, assert_message
 
 from sagaproof._report.files import append_summary
 from sagaproof._report.findings import finding_key
-from sagaproof._report.schema import CellsPart, GatePart, LocationPart, ProblemPart, Report, TallyPart
+from sagaproof._report.schema import (
+    CellsPart,
+    GatePart,
+    LocationPart,
+    ProblemPart,
+    Report,
+    SymptomPart,
+    TallyPart,
+)
 from sagaproof._report.text.markdown import BYTES_MAX, as_markdown
 
 TALLY = TallyPart(
@@ -56,6 +64,7 @@ def test_a_problem_has_its_places_its_fix_and_its_replay_line(scenario: Make, fi
         fix="Send a key.",
         findings=(finding_key(found),),
         example=found,
+        shows=((SymptomPart(problem="duplicate-write", operation="a.b"),),),
     )
     milder = scenario("first", findings=(finding_of("no-clobber"),))
 

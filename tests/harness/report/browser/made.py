@@ -21,6 +21,7 @@ from sagaproof._report.schema import (
     Report,
     ScenarioPart,
     SometimesPart,
+    SymptomPart,
     TallyPart,
     WarningPart,
 )
@@ -118,6 +119,7 @@ def _problem(number: int, findings: tuple[FindingPart, ...]) -> ProblemPart:
         fix=f"Apply the fix for {name}.",
         findings=tuple(map(finding_key, findings)),
         example=findings[0],
+        shows=((SymptomPart(problem=name, operation=at.operation),),),
     )
 
 

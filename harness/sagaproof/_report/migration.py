@@ -1,22 +1,31 @@
-"""Recover the notices of a `sagaproof-report/2`, which has only their texts.
+"""Bring a stored report up to the current version.
+
+Version 2 has only the texts of its notices. Its problems, and the first ones of version 3, have no symptoms.
+The gates of version 3 may have `omits_machines`.
 
 The patterns here describe stored files. They stay as they are when today's messages are reworded.
 """
 
 import re
 from collections.abc import Iterator
-from typing import Final
+from typing import Any, Final
 
 from sagaproof._model.notice import Notice, incomplete, note
 from sagaproof._report.build.notices import notice_part
-from sagaproof._report.schema import Report, ScenarioPart
+from sagaproof._report.schema import SCHEMA, ProblemPart, Report, ScenarioPart, SymptomPart
+
+OLDER_SCHEMAS: Final = ("sagaproof-report/2", "sagaproof-report/3")
 
 _SKIPPED: Final = re.compile(r"\d+ plans were skipped: (.+)")
 _ERROR_SLUG: Final = re.compile(r"([a-z-]+): ")
 
 
-def with_notices(report: Report) -> Report:
-    """Add the notices to each scenario that was stored without them, including the originals of a merge."""
+def migrated(stored: dict[str, Any]) -> Report:
+    """Return the report for the JSON of an older version. Raises `ValidationError`."""
+    current = {**stored, "schema": SCHEMA}
+    if isinstance(stored.get("gates"), list):
+        current["gates"] = list(map(_current_gate, stored["gates"]))
+    report = Report.model_validate(current)  # fields that were added since have defaults
     originals = []
     for original in report.made_of:
         scenario = None if original.scenario is None else _upgraded(original.scenario)
@@ -25,10 +34,25 @@ def with_notices(report: Report) -> Report:
     return report.model_copy(update={"scenarios": scenarios, "made_of": tuple(originals)})
 
 
+def _current_gate(gate: object) -> object:
+    if not isinstance(gate, dict):
+        return gate  # for the validation to reject
+    return {name: value for name, value in gate.items() if name != "omits_machines"}
+
+
 def _upgraded(scenario: ScenarioPart) -> ScenarioPart:
-    if scenario.notices:
-        return scenario
-    return scenario.model_copy(update={"notices": tuple(map(notice_part, _notices(scenario)))})
+    notices = scenario.notices or tuple(map(notice_part, _notices(scenario)))
+    problems = tuple(map(_with_symptoms, scenario.problems))
+    return scenario.model_copy(update={"notices": notices, "problems": problems})
+
+
+def _with_symptoms(problem: ProblemPart) -> ProblemPart:
+    """A problem that was stored without symptoms shows only itself, at each of its locations."""
+    if problem.shows:
+        return problem
+    operations = [location.operation for location in problem.locations] or [""]
+    shows = tuple((SymptomPart(problem=problem.id, operation=operation),) for operation in operations)
+    return problem.model_copy(update={"shows": shows})
 
 
 def _notices(scenario: ScenarioPart) -> Iterator[Notice]:
