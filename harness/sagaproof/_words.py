@@ -209,19 +209,6 @@ def _with_other_verbs(name: str, others: dict[str, tuple[str, ...]]) -> Iterator
         yield f"{owner}{dot}{method[: found.start()]}{spelt}{method[found.end() :]}"
 
 
-def is_reading_path(path: str) -> bool:
-    """Whether a POST to a path probably changes nothing."""
-    if method := re.search(r"/(\w+\.\w+|[a-z]+[A-Z]\w+)$", path):  # `/api/users.list` or `/getUpdates`
-        is_query = path.endswith((".history", ".info", ".members", ".replies", ".test"))
-        return is_query or effect_of(method[1]) is Effect.READ
-    pattern = (
-        r"[/:_](search|query|lookup|validate|quotes?|preview|estimate|completions|embeddings|token)/?$"
-        # A session is no business effect. These must be a whole segment, because /create_login is a write.
-        r"|/(log[-_]?in|sign[-_]?in|authenticate|introspect)/?$"
-    )
-    return re.search(pattern, path) is not None
-
-
 # Clients and their methods. No plurals: one more match could make a call to a mock a write or a read.
 
 _CONNECTION_WORDS: Final = frozenset({"api", "client", "connection", "session"})
@@ -464,12 +451,6 @@ def mentions_trouble(text: str) -> bool:
     return _has(text, terms) or re.search(r"(?i)\b(down|not|[45]\d\d)\b|n't", text) is not None
 
 
-def is_test_of_failure(name: str) -> bool:
-    """Whether a test is named like one of a failure."""
-    terms = r"(re)?raised? missing not_found timeout retr(y|ying|ie[ds]|[iy]able) [45]\d\d"
-    return _has(name, f"{_FAILURES} {_REJECTIONS} {terms}")
-
-
 def is_objection(name: str) -> bool:
     """Whether a boolean is true if something is wrong, as in the response of a guardrail."""
     terms = f"""{_FAILURES} jailbreak(ing)? unsafe flagged block(ed|er|ing|list(ed)?)? violat(ed?|ing|ion)
@@ -617,11 +598,6 @@ STATUS_FIELDS: Final = ("status", "state", "outcome", "ok", "success", "succeede
 _MAIL: Final = "(e|g|send)?mail(er|gun|jet)? sms notif(y|ier|ication) ses twilio"
 
 
-def is_notification(name: str) -> bool:
-    """Whether a service or a route is named like one that sends a message to a person."""
-    return _has(name, f"{_MAIL} (aio)?smtp(lib)? slack telegram discord")
-
-
 def is_about_messages(name: str) -> bool:
     """Whether a service or a route is named like one that sends a message to a person or a program."""
     return _has(name, f"{_MAIL} message repl(y|ie) send(er|grid)? publish(er)?")
@@ -654,11 +630,6 @@ def is_deletion(operation: str) -> bool:
     return _has(operation, "a?delete a?remove a?destroy")
 
 
-def completes_draft(operation: str) -> bool:
-    """Whether an operation is named like the last step for a draft, such as an unpaid invoice."""
-    return _has(operation.rpartition(".")[2], "confirm finalize pay")
-
-
 def makes_final(name: str, earlier: str) -> bool:
     """Whether a write is named like one that makes an earlier one final: `capture` or `confirm_hold`.
 
@@ -674,29 +645,13 @@ def is_relation(route: str) -> bool:
     return any(_has(word, kinds) for word in words_of(route)[-1:])
 
 
-def is_question(name: str) -> bool:
-    """Whether a function is named like one that only checks something."""
-    return re.match(r"(can|check(?! (out|in)\b)|has|is|validate) ", _spaced(name)) is not None
-
-
 @lru_cache(maxsize=4096)
 def is_idempotency_key(name: str) -> bool:
     """Whether a header or a field of a request is one. Unlike in a tool, a plain `key` is none."""
     return _has(name, r"idempoten\w* pay_pal_request_id client_(request_)?token deduplication_id")
 
 
-def names_object(path: str) -> bool:
-    """Whether the value of a field may appear in the address of its object."""
-    return _ends_with(path, "id uuid key slug sid name ref reference")
-
-
 def may_hold_id(path: str) -> bool:
     """Whether a field, or one that it is nested in, may hold the id of a new object."""
     is_id = any(_ends_with(name, f"{_IDS} uuid name sku code token sid") for name in path.split("."))
     return is_id or re.search("[a-z](Arn|Url)$", path) is not None
-
-
-def is_table_of_records(name: str) -> bool:
-    """Whether a table is named like one that holds no business state."""
-    logs = r"audit\w* histor\w+ \w+history log_entr(y|ie)"
-    return _has(name, f"{logs} attempt cache event job lock log outbox queue session task token")

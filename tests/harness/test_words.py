@@ -17,9 +17,7 @@ from sagaproof import _words
         (_words.is_status_field, "STATUS payment_state paymentStatus", "estate status_text"),
         (_words.is_objection, "is_harmful policyViolations blocked offtopic", "harmless pharmacy blockchain"),
         (_words.mentions_trouble, "ValueError TIMED_OUT failures can't 503", "against terror ch_500"),
-        (_words.is_test_of_failure, "test_retries test_keyerror test_pay[503]", "test_retrieve test_praise"),
         (_words.is_handoff, "transfer_to_billing handOff", "is_transferable"),
-        (_words.is_reading_path, "/v1/search /api/users.info /getUpdates", "/research /create_login"),
         (_words.is_client, "jira_client PaymentGateway", "robot clients"),
     ],
 )

@@ -247,8 +247,8 @@ def through_aiohttp(url, proxy):
 @pytest.mark.parametrize("scheme", ["http", "https"])
 @pytest.mark.parametrize("post", [through_requests, through_httpx, through_aiohttp])
 def test_a_request_to_a_loopback_proxy_is_judged_by_its_destination(listener, post, scheme):
-    errors = (OSError, httpx.TransportError, aiohttp.ClientError)
-    with LeakGuard(is_outer=True) as guard, pytest.raises(errors):
+    errors = (LeakError, aiohttp.ClientError)
+    with LeakGuard() as guard, pytest.raises(errors):
         post(f"{scheme}://shop.test/charges", f"http://127.0.0.1:{listener.getsockname()[1]}")
     assert {leak.host for leak in guard.leaks} == {"shop.test"}
     with listener.accept()[0] as connection:
@@ -285,8 +285,8 @@ def test_a_request_to_a_socks_proxy_is_judged_by_its_destination(listener, post)
         connection.sendall(b"\x05\x00")  # no authentication
         return connection
 
-    errors = (OSError, httpx.TransportError)
-    with proxy_that_gets_nothing(listener, greet), LeakGuard(is_outer=True) as guard, pytest.raises(errors):
+    errors = LeakError
+    with proxy_that_gets_nothing(listener, greet), LeakGuard() as guard, pytest.raises(errors):
         post("http://shop.test/charges", f"socks5h://127.0.0.1:{listener.getsockname()[1]}")
     assert {leak.host for leak in guard.leaks} == {"shop.test"}
 
@@ -339,8 +339,8 @@ def test_a_request_to_a_proxy_with_tls_is_judged_by_its_destination(listener, po
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     authority.issue_cert("127.0.0.1").configure_cert(context)
     greet = partial(context.wrap_socket, server_side=True)
-    errors = (OSError, httpx.TransportError, aiohttp.ClientError)
-    with proxy_that_gets_nothing(listener, greet), LeakGuard(is_outer=True) as guard, pytest.raises(errors):
+    errors = (LeakError, aiohttp.ClientError)
+    with proxy_that_gets_nothing(listener, greet), LeakGuard() as guard, pytest.raises(errors):
         post("https://shop.test/charges", f"https://127.0.0.1:{listener.getsockname()[1]}", authority)
     assert {leak.host for leak in guard.leaks} == {"shop.test"}
 

@@ -6,21 +6,17 @@ Each private name is fetched with `require`, which raises if a release of pytest
 import asyncio
 import inspect
 import shutil
-import sys
 import unittest
 import warnings
 from collections.abc import Callable, Collection, Generator, Iterator
-from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
-from functools import cache, partial, wraps
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from functools import cache, partial
 from importlib import import_module
-from types import MethodType
 from typing import Any, Final
-from unittest import mock
 
 import pytest
 
 from sagaproof._drivers.existing_test import TestCall
-from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._sandbox.patching import require
 from sagaproof._wire.normalize import is_mock
 from sagaproof.errors import UsageError
@@ -57,28 +53,6 @@ def capture_disabled(config: pytest.Config) -> AbstractContextManager[None]:
     """Return a context in which output reaches the terminal although a test is running."""
     capture = config.pluginmanager.get_plugin("capturemanager")
     return nullcontext() if capture is None else require(capture, "global_and_fixture_disabled")()
-
-
-@contextmanager
-def without_coverage(config: pytest.Config) -> Iterator[None]:
-    """Pause the measurement of pytest-cov or of `coverage run`."""
-    controller = getattr(config.pluginmanager.get_plugin("_cov"), "cov_controller", None)
-    coverage = sys.modules.get("coverage")
-    with ExitStack() as stack:
-        if controller is not None and getattr(controller, "started", True):
-            controller.pause()
-            stack.callback(controller.resume)
-            # A test with the marker `no_cover` would resume it.
-            stack.enter_context(mock.patch.multiple(controller, pause=lambda: None, resume=lambda: None))
-        if coverage is not None and (measurement := coverage.Coverage.current()) is not None:
-            measurement.stop()
-            stack.callback(measurement.start)
-        yield
-
-
-def fixture_caller_name() -> str:
-    """Return the name of the function that is on the stack while pytest sets up a fixture."""
-    return str(_private("fixtures", "call_fixture_func").__name__)
 
 
 def current_call(body: object) -> TestCall | None:
@@ -136,14 +110,6 @@ def per_test_fixtures(item: pytest.Function) -> list[str]:
         if definition.scope == "function"
         and definition.func.__module__ not in {"_pytest.python", "_sagaproof_pytest"}
     ]
-
-
-def has_own_fixtures(item: pytest.Function) -> bool:
-    """Whether a test has a fixture or a `setUpClass` that does not come from a plugin."""
-    files = (
-        one.func.__code__.co_filename for one in _definitions(item).values() if inspect.isfunction(one.func)
-    )
-    return any(one.baseid for one in _definitions(item).values()) or not all(map(is_foreign, files))
 
 
 def uses_our_world(item: pytest.Function) -> bool:
@@ -280,15 +246,12 @@ class ItemRuns:
         item: Any = self._item
         copy = _copy_of(item)
         copy.stash[_COPY] = True
-        self._prepare(copy)
+        _active_fixtures(copy).update(_active_fixtures(item))
         if not issubclass(item.cls or object, unittest.TestCase):
             # Async plugins would warn that the function is not async; it runs its body itself.
             names = require(require(item, "_fixtureinfo"), "argnames")
             copy.runtest = lambda: copy.obj(**{name: copy.funcargs[name] for name in names})
         return copy
-
-    def _prepare(self, copy: Any) -> None:
-        _active_fixtures(copy).update(_active_fixtures(self._item))
 
     def _phase(self, when: Any, errors: list[BaseException], **arguments: Any) -> None:
         """Run one phase. Plugins get a report of it, without the error, which would be slow to format."""
@@ -348,59 +311,6 @@ class ItemRuns:
         with warnings.catch_warnings():
             warnings.simplefilter("ignore", DeprecationWarning)
             return asyncio.get_event_loop()
-
-
-class PlainRuns(ItemRuns):
-    """Runs copies of an ordinary test, as if it were decorated with `@explore`. The item is not set up."""
-
-    def __init__(self, item: pytest.Function) -> None:
-        # A plugin may have replaced the function of an item that has run.
-        self.body = _copy_of(item).function
-        super().__init__(item, self.body, ())
-
-    def run(self, call: TestCall) -> None:
-        """Leave the module and the class of the previous test, and run a copy."""
-        __tracebackhide__ = True
-        _set_up_state(self._item.session).teardown_exact(self._item.parent)
-        super().run(call)
-
-    def _prepare(self, copy: Any) -> None:
-        """Share no fixtures."""
-
-    def _phase(self, when: Any, errors: list[BaseException], **arguments: Any) -> None:
-        __tracebackhide__ = True
-        if when == "call":  # only now does a `TestCase` have its instance in every version of pytest
-            self._replace_function(self._copy)
-        super()._phase(when, errors, **arguments)
-
-    def _replace_function(self, copy: Any) -> None:
-        @wraps(self.body)
-        def call(*args: Any, **kwargs: Any) -> None:
-            __tracebackhide__ = True
-            _calls[self.body](args, kwargs)
-
-        instance = copy.obj.__self__ if inspect.ismethod(copy.obj) else None
-        copy.obj = call if instance is None else MethodType(call, instance)
-        if isinstance(instance, unittest.TestCase):  # pytest-django has it look up the method itself
-            setattr(instance, copy.name, copy.obj)
-
-
-@contextmanager
-def keeping_session(session: pytest.Session) -> Iterator[None]:
-    """Keep the session-scoped fixtures after the last test. pytest tears them down when the session ends."""
-    state = _set_up_state(session)
-    tear_down = state.teardown_exact
-    state.teardown_exact = lambda nextitem: tear_down(nextitem or session)
-    try:
-        yield
-    finally:
-        del state.teardown_exact
-
-
-def _set_up_state(session: pytest.Session) -> Any:
-    state = require(session, "_setupstate")
-    require(state, "teardown_exact", "nextitem")
-    return state
 
 
 def _belongs_to(finalizer: object, item: object) -> bool:

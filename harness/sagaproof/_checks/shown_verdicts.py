@@ -43,11 +43,6 @@ def with_shown_state(verdict: Verdict, history: History, secret_names: Collectio
     return replace(verdict, claim=f"{reported(history)}, but {text}", because=because)
 
 
-def is_shown_by_state(verdict: Verdict, history: History) -> bool:
-    """Return whether a violation is about a change that the requests alone would not have revealed."""
-    return any(fate.shown and (fate.trace or fate.effect.id in history.undone_by) for fate in verdict.fates)
-
-
 def _in_total(shift: Shift, others: Sequence[Leftover]) -> Shift:
     """Return the value that a counter would have without the other leftovers either."""
     for other in (leftover.shift for leftover in others):

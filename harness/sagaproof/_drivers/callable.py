@@ -28,7 +28,6 @@ class CallableDriver:
         self.recovers_at_rest = self.repeats_failures = True
         self.restarts = self.recovers or redeliver is not None
         self.redeliver = redeliver
-        self.always_redelivers = False
         self.engine = ""
         self._recover = recover or redeliver
         self._world: WorldHandle | None = None

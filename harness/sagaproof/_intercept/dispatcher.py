@@ -77,9 +77,6 @@ class Dispatcher:
     and `on_passed_mail` with that line for each message if mail is not declared.
     """
 
-    tries_named_classes = True
-    """Whether a plan is repeated with the exception classes that handlers name."""
-
     def __init__(
         self,
         systems: Mapping[str, System],
@@ -132,11 +129,6 @@ class Dispatcher:
 
     def __exit__(self, *exc: object) -> None:
         self._stack.close()
-
-    @property
-    def has_observed(self) -> bool:
-        """Whether any calls go to the user's own mocks."""
-        return bool(self.observed)
 
     @property
     def faked(self) -> frozenset[str]:

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
-from types import FrameType, FunctionType, SimpleNamespace
+from types import FrameType
 from typing import Any, Final, NamedTuple
 
 from sagaproof._intercept.failures import Client, client_of
@@ -19,9 +19,8 @@ from sagaproof._intercept.failures.libraries import library_of
 from sagaproof._intercept.failures.streams import consume
 from sagaproof._intercept.failures.wrapper import Form
 from sagaproof._intercept.interceptors import RUN_STATE
-from sagaproof._intercept.mocks.effects import is_stub
 from sagaproof._intercept.mocks.http import HttpCall
-from sagaproof._intercept.mocks.origins import Origin, ancestry, is_installed, unwrapped
+from sagaproof._intercept.mocks.origins import Origin, ancestry
 from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._signatures import signature_of
 from sagaproof._wire.messages import Failure, Outcome, Request, Response, Returned, Target
@@ -149,9 +148,6 @@ class FunctionCall(NamedTuple):
 
     def _revised(self, number: int | None, form: Form, failed: FailedCall) -> Form:
         """Return the form of a failure in this run, and note if the rest of the run depends on a guess."""
-        if form.basis != "known" or self.client.wrapper is not None:
-            raised = type(form.error).__name__
-            chosen_forms().add("returns a value" if form.error is None else f"raises {raised}")
         if form.basis == "partial":
             doubts()[number] = "the real function handles a failure in a way that its mock cannot show"
             CLASS_CHOICES.is_exhaustive = False
@@ -173,56 +169,9 @@ class FunctionCall(NamedTuple):
         return form._replace(error=error)
 
 
-def _call_behind(request: Request) -> FunctionCall | None:
-    call = getattr(request.send, "__self__", None)
-    return call if isinstance(call, FunctionCall) else None
-
-
-def without_stack(request: Request) -> Request:
-    """Return a request that can be kept after its run. A frame would keep the pools of its stack alive."""
-    call = _call_behind(request)
-    if call is None or call.caller is None:
-        return request
-    module: Any = SimpleNamespace(f_globals=call.caller.f_globals)  # all that `client` needs of the caller
-    return request._replace(send=call._replace(caller=module).send)
-
-
-def evidence_for(request: Request) -> dict[str, list[str]]:
-    """Return what the suite has shown about the mocked function behind a request, as `errors=` takes it."""
-    call = _call_behind(request)
-    wrapper = None if call is None else call.client.wrapper
-    return {wrapper.name: list(wrapper.lines)} if wrapper is not None and wrapper.lines else {}
-
-
-def fails_like_a_client(request: Request) -> bool:
-    """Whether the source of a mocked function, or the suite, shows how it reports a failed request."""
-    call = _call_behind(request)
-    return call is not None and call.client.wrapper is not None and not call.client.assumed
-
-
-def origin_behind(request: Request) -> Origin | None:
-    """Return what a mocked call stands for."""
-    call = _call_behind(request)
-    return None if call is None else call.origin
-
-
-def source_behind(request: Request) -> FunctionType | None:
-    """Return the function of the project that a mocked call stands for, if it is known."""
-    origin = origin_behind(request)
-    real = unwrapped(origin.real) if origin else None
-    if not isinstance(real, FunctionType) or is_installed(real.__module__) or is_stub(real.__code__):
-        return None
-    return real
-
-
 def doubts() -> dict[int | None, str]:
     """Return why the current run may differ from production, by the number of the call that failed."""
     return RUN_STATE.setdefault(__name__, {})  # type: ignore[no-any-return]
-
-
-def chosen_forms() -> set[str]:
-    """Return how mocks have failed in the current run, where no known client has decided that."""
-    return RUN_STATE.setdefault(f"{__name__}.forms", set())  # type: ignore[no-any-return]
 
 
 def is_awaitable(value: object) -> bool:

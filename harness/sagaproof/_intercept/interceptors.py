@@ -91,25 +91,15 @@ class Handler(Protocol):
 
 _active: Final[list[Handler]] = []
 _smtp_servers: Final[list[Handler]] = []
-_on_conflict: Final[list[Callable[[], None]]] = []
 
 
 @contextmanager
-def intercepting(
-    handler: Handler,
-    *,
-    on_conflict: Callable[[], None] | None = None,
-    smtp: bool = False,
-    mocks: tuple[object, ...] = (),
-) -> Iterator[None]:
+def intercepting(handler: Handler, *, smtp: bool = False, mocks: tuple[object, ...] = ()) -> Iterator[None]:
     """Offer the requests of all supported clients to `handler`, including clients that already exist.
 
-    `on_conflict` is called when another handler is about to start, and may end this block to make room.
     Each mail message is offered as a whole; with `smtp`, the stages of an SMTP session are offered first.
     `mocks` are the targets of the observed mocks, such as `mock:stripe`.
     """
-    if _on_conflict:
-        _on_conflict[0]()
     if _active:
         raise UsageError(
             "requests are already being intercepted",
@@ -130,8 +120,6 @@ def intercepting(
         stack.callback(_active.clear)
         _smtp_servers.extend([handler] if smtp else [])
         stack.callback(_smtp_servers.clear)
-        _on_conflict.extend(filter(None, [on_conflict]))
-        stack.callback(_on_conflict.clear)
         yield
 
 
@@ -143,11 +131,6 @@ def _check_version(library: ModuleType) -> None:
 def is_active() -> bool:
     """Whether requests are being intercepted."""
     return bool(_active)
-
-
-def is_only_watching() -> bool:
-    """Whether the handler is one that gives way to any other, because it changes no request."""
-    return bool(_on_conflict)
 
 
 def handler_for(

@@ -51,9 +51,7 @@ class LeakGuard:
     a connection to one of them comes from a client that is not intercepted.
 
     `leaks` keeps each attempt, so that one whose error was swallowed is not lost. Entering a second guard
-    raises `UsageError`, unless the first one `is_outer`: that one leaves the judging to the second, and
-    itself raises the `OSError` of a machine that is offline. With `discards_mail`, an intercepted SMTP client
-    that would be blocked sends its messages to nothing instead.
+    raises `UsageError`.
     """
 
     def __init__(
@@ -62,8 +60,6 @@ class LeakGuard:
         allow_hosts: Iterable[str] = (),
         sites: Mapping[str, str] = _NOWHERE,
         faked: Collection[str] = (),
-        is_outer: bool = False,
-        discards_mail: bool = False,
     ) -> None:
         if isinstance(allow_hosts, str):
             raise UsageError(
@@ -71,8 +67,6 @@ class LeakGuard:
                 advice=f"Write [{allow_hosts!r}].",
             )
         self.leaks: list[Leak] = []
-        self.is_outer = is_outer
-        self.discards_mail = discards_mail
         self._allowed = tuple(normal(host) for host in allow_hosts)
         self._reached: set[str] = set()
         self._sites = sites
@@ -83,7 +77,7 @@ class LeakGuard:
         self._stack = ExitStack()
 
     def __enter__(self) -> Self:
-        if not all(guard.is_outer for guard in _active):
+        if _active:
             raise UsageError(
                 "a second leak guard was entered while one is active",
                 advice="A process can have only one active world. Exit the first, or use separate processes.",
@@ -117,16 +111,11 @@ class LeakGuard:
             refuse_remote(target.host)
         if target is None or self._stays(target.host):
             return
-        # What the ordinary tests do without, such as a name server, is just as unreachable in later runs.
-        is_offline = any(
-            leak.host == target.host for guard in _active if guard.is_outer for leak in guard.leaks
-        )
-        is_offline = is_offline or is_finalizing()  # it is blocked all the same, but no run is to blame
         leak = Leak(*target, caller_site() or self._sites.get(target.host, ""))
-        if leak not in self.leaks and not is_offline:
-            self.leaks.append(leak)
-        if self.is_outer or is_offline:
+        if is_finalizing():  # it is blocked all the same, but no run is to blame
             raise OSError(errno.ENETUNREACH, f"sagaproof has blocked a connection to {leak.host}")
+        if leak not in self.leaks:
+            self.leaks.append(leak)
         raise _error(leak, self.advice(leak))
 
     def advice(self, leak: Leak) -> str:
@@ -159,11 +148,6 @@ class LeakGuard:
 
 
 _active: Final[list[LeakGuard]] = []
-
-
-def discards_mail_to(host: str) -> bool:
-    """Whether mail for an SMTP server is accepted and dropped, because that server may not be reached."""
-    return not is_loopback(host) and any(guard.discards_mail for guard in _active)
 
 
 @contextmanager

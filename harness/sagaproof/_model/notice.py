@@ -31,8 +31,7 @@ class Notice(NamedTuple):
     - a gap: what was not reached, such as the slug of a check. "uncompensated" and "uncalled" (tools) list
       several names, separated by commas. "unused" names a service, or lists some of its declared writes.
 
-    `run` is the script and the plan that caused an error. If a note says what is assumed and how to declare
-    it instead, `guess` is the assumption alone.
+    `run` is the script and the plan that caused an error.
     """
 
     kind: NoticeKind
@@ -40,7 +39,6 @@ class Notice(NamedTuple):
     text: str
     fails: bool = False
     run: tuple[str, Plan] | None = None
-    guess: str = ""
 
     @property
     def is_gap(self) -> bool:

@@ -33,7 +33,7 @@ WARNINGS: Final[dict[Kind, Meaning]] = {
         "Add a job that finds such rows, and finishes or compensates their work.",
     ),
     "duplicate": Meaning(
-        "a call can be applied twice, but your code does not choose to repeat it, or it may be harmless",
+        "a call can be applied twice, but your code does not choose to repeat it",
         "If the client library retries by default, send an idempotency key or turn its retries off.",
     ),
     "interrupted": Meaning(

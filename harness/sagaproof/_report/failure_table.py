@@ -12,7 +12,6 @@ from sagaproof._search.consequences import Row
 
 HEADINGS: Final = ("If this call fails", "What stays", "What the caller sees", "What a second attempt does")
 _UNITED: Final = ("faults", "errors", "mocked_as", "warnings")
-_STATES: Final = ("left", "unconfirmed", "clean", "completed")
 
 
 def failure_part(
@@ -20,10 +19,9 @@ def failure_part(
 ) -> FailurePart:
     """Convert the row of one run."""
     fields: dict[str, Any] = row._asdict() | {"plan": str(row.plan), "site": one_line(sites.short(row.site))}
-    fields["warnings"] = tuple(one_line(sites.short(text)) for text in row.warnings)
     if row.second is not None:
         fields["second"] = SecondAttemptPart(**row.second._asdict())
-    return FailurePart(**fields, replay=replay, script=script, action=action)
+    return FailurePart(**fields, guessed=(), mocked_as=(), replay=replay, script=script, action=action)
 
 
 def outcome_key(row: FailurePart) -> Hashable:
@@ -41,22 +39,6 @@ def merge_rows(rows: Iterable[FailurePart]) -> tuple[FailurePart, ...]:
         unions = {name: tuple(sorted({*getattr(known, name), *getattr(row, name)})) for name in _UNITED}
         merged[key] = known.model_copy(update=unions)
     return tuple(merged.values())
-
-
-def importance(row: FailurePart) -> tuple[object, ...]:
-    """Return a sort key that puts first what stays for certain, and what a second attempt makes worse."""
-    second = row.second or SecondAttemptPart(ending="")
-    loses_work = bool(second.skips) and not second.is_canned
-    return (
-        not row.warnings,
-        _STATES.index(row.state),
-        row.guessed == row.stays or row.is_doubtful,
-        len(Plan.parse(row.plan).faults),
-        not (second.duplicates or loses_work),
-        not row.missing,
-        -len(row.stays),
-        -row.step,
-    )
 
 
 class Cells(NamedTuple):

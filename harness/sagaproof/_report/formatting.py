@@ -128,14 +128,6 @@ class PathShortener:
         return text.replace(self._folder, "") if self._folder != os.sep else text
 
 
-def relative_path(path: str | os.PathLike[str], folder: str | os.PathLike[str]) -> str:
-    """Return a path as seen from a folder, or whole if Windows has it on another drive."""
-    try:
-        return os.path.relpath(path, folder)
-    except ValueError:
-        return os.fspath(path)
-
-
 def group_by_message(messages: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
     """Merge (name, message) pairs that have the same message, joining their names."""
     names: dict[str, list[str]] = {}

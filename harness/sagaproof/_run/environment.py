@@ -104,13 +104,11 @@ class Environment:
         hosts: Mapping[str, tuple[str, ...]] | None,
         allow_hosts: Iterable[str],
         observer: Observer | None = None,
-        *,
-        make_dispatcher: Callable[..., Dispatcher] = Dispatcher,
     ) -> None:
         allow_hosts = allow_hosts if isinstance(allow_hosts, str) else tuple(allow_hosts)
         self.world = world
         self.limits = limits
-        dispatcher = make_dispatcher(world.state.systems, lambda: world.gate, hosts, allow_hosts)
+        dispatcher = Dispatcher(world.state.systems, lambda: world.gate, hosts, allow_hosts)
         self.dispatcher = dispatcher
         self.databases = Databases(world.state, lambda: world.gate, dispatcher.normalizer, self.note)
         self.quiet = Quiet()
@@ -294,7 +292,7 @@ class Environment:
             self._disproved |= system.disproved
             for guess, advice in system.assumptions.items():
                 text = f"{guess}; {advice}"
-                self._notes.setdefault(text, Notice("note", system.name, text, guess=guess))
+                self._notes.setdefault(text, Notice("note", system.name, text))
         self._note_unknown_overrides()
         log, reasons = self.world.state.log, doubts()
         for position, event in enumerate(log if reasons else ()):
@@ -303,7 +301,7 @@ class Environment:
                 self._note_doubt(event.point.operation, doubt)
 
     def _note_doubt(self, operation: str, doubt: str) -> None:
-        if not (self.dispatcher.tries_named_classes and CLASS_CHOICES.is_exhaustive):
+        if not CLASS_CHOICES.is_exhaustive:
             consequence = "leads at most to a warning"
         elif CLASS_CHOICES.offered:
             consequence = "is a problem only if it is mishandled whichever class is raised"

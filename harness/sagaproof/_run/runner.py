@@ -10,7 +10,6 @@ from sagaproof._drivers.protocol import Driver
 from sagaproof._inject.events import NO_SENDER
 from sagaproof._inject.gate import Hooks
 from sagaproof._inject.live import Live
-from sagaproof._intercept.dispatcher import Dispatcher
 from sagaproof._intercept.unobserved import UnobservedCall
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import AtPoint, HandlerReturned, Rested, Together
@@ -77,7 +76,6 @@ class Runner:
         real: bool = False,
         host: HostedTest | None = None,
         observer: Observer | None = None,
-        dispatcher: Callable[..., Dispatcher] = Dispatcher,
     ) -> None:
         self.world = world
         self.driver = driver
@@ -91,7 +89,7 @@ class Runner:
         self._state = None if state is None else StateFunction(state, fixtures, has_real_crashes=real)
         self._sites = sites
         self._observer = observer
-        self._env = Environment(world, limits, hosts, allow_hosts, observer, make_dispatcher=dispatcher)
+        self._env = Environment(world, limits, hosts, allow_hosts, observer)
         self._fault_free_runs = FaultFreeRuns()
         self._usual_results = UsualResults()
         self._classes = ExceptionClasses()
@@ -168,7 +166,7 @@ class Runner:
     @property
     def has_observed_services(self) -> bool:
         """Whether calls reach the user's own mocks, whose varying fields are learned by sampling."""
-        return self._env.dispatcher.has_observed or bool(self._env.databases.all)
+        return bool(self._env.dispatcher.observed or self._env.databases.all)
 
     @property
     def has_used_database(self) -> bool:
@@ -285,9 +283,8 @@ class Runner:
         def compare(history: History) -> History:
             return judged(history, None) if fault_free is None else self.compared(history, fault_free)
 
-        dispatcher = self._env.dispatcher
         try:
-            if not (plan and dispatcher.observed and dispatcher.tries_named_classes):
+            if not (plan and self._env.dispatcher.observed):
                 return compare(self._run_plan(script, fault_free, plan))
             return self._classes.run(plan, partial(self._run_plan, script, fault_free), compare)
         except SagaproofError as error:

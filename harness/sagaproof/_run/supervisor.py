@@ -159,7 +159,7 @@ class Supervisor:
             return len(earlier) + 1 < _DELIVERIES_MAX
         if earlier:
             return False
-        return getattr(self._driver, "always_redelivers", False) or self.gate.choose(REQUEST_END, REDELIVERED)
+        return self.gate.choose(REQUEST_END, REDELIVERED)
 
     def _of_all_deliveries(self, last: Ending) -> Ending:
         if not self._redelivers:

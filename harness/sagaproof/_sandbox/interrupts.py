@@ -4,16 +4,11 @@ import _thread
 import ctypes
 import signal
 import sys
-import threading
-from collections.abc import Iterator
-from contextlib import contextmanager
 from functools import partial
 from types import FrameType
 from typing import Any, Final
 
 from sagaproof._sandbox.call_sites import frames_of, is_of_user
-
-WAKE_UP: Final = getattr(signal, "SIGURG", None)  # not on Windows
 
 
 class SagaStopped(BaseException):
@@ -42,29 +37,8 @@ def stop_because(why: str) -> type[SagaStopped]:
 
 
 def raise_in(thread: int, error: type[BaseException]) -> None:
-    """Raise an exception in a thread as soon as it runs Python code. See also `wakeable`."""
+    """Raise an exception in a thread as soon as it runs Python code."""
     ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(error))
-    if WAKE_UP and thread == threading.main_thread().ident and signal.getsignal(WAKE_UP) is _wake_up:
-        signal.pthread_kill(thread, WAKE_UP)
-
-
-@contextmanager
-def wakeable() -> Iterator[None]:
-    """Let `raise_in` also end a blocking call of the main thread, with a signal that is ignored otherwise."""
-    is_main = threading.current_thread() is threading.main_thread()
-    if not WAKE_UP or not is_main or signal.getsignal(WAKE_UP) is not signal.SIG_DFL:
-        yield
-        return
-    signal.signal(WAKE_UP, _wake_up)
-    try:
-        yield
-    finally:
-        if signal.getsignal(WAKE_UP) is _wake_up:
-            signal.signal(WAKE_UP, signal.SIG_DFL)
-
-
-def _wake_up(_number: int, _frame: FrameType | None) -> None:
-    """Run Python code, so that the pending exception is raised."""
 
 
 class _Resend:

@@ -10,13 +10,12 @@ from sagaproof._checks.catalogue import TRAITS, rank
 from sagaproof._checks.fate.policy import Escalated
 from sagaproof._checks.protocol import Facts, RunCheck, RunName, State, Verdict
 from sagaproof._coverage.results import CodeFound
-from sagaproof._model.fault import applicable
 from sagaproof._model.finding import Finding, FindingKey
 from sagaproof._model.history import History
 from sagaproof._model.notice import Notice, detail, harness_error, incomplete, note
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import Plan
-from sagaproof._model.point import Phase, PointClass
+from sagaproof._model.point import PointClass
 from sagaproof._problems.cause import Cause
 from sagaproof._search.campaign import (
     Campaign,
@@ -267,32 +266,6 @@ class Collector:
     def set_findings(self, findings: Iterable[Finding], occurrences: Iterable[Occurrence]) -> None:
         """Set the confirmed findings and their causes."""
         self.campaign.findings, self.campaign.occurrences = list(findings), list(occurrences)
-
-    def add_confirmed(self, cause: Cause, found: Finding) -> None:
-        """Add a finding from outside the search."""
-        campaign = self.campaign
-        if all(found.key != known.key for known in campaign.findings):
-            campaign.findings.append(found)
-        campaign.occurrences.append(Occurrence(cause, found, {found.key}))
-        campaign.checks.setdefault(found.check, CheckCount()).violated += 1
-
-    def mark_violated(self, script: str, plan: Plan) -> None:
-        """Show in the cells of a plan that it has such a finding."""
-        planned = {(injection.point.operation, injection.fault) for injection in plan}
-        for (where, fault), cell in self.campaign.cells.items():
-            if (where.operation, fault) in planned and cell.runs and not cell.violated:
-                cell.violated, cell.broke = 1, (script, plan)
-
-    def exclude_untried(self, reason: str) -> None:
-        """Give a reason for each fault of the settings that an operation with other faults has not had."""
-        campaign = self.campaign
-        tried = {(where.operation, fault) for where, fault in campaign.cells}
-        for operation, _ in sorted(tried):
-            for fault in campaign.settings.kinds():
-                assert campaign.baseline is not None
-                is_possible = applicable(fault, campaign.baseline.operations[operation], Phase.FORWARD)
-                if is_possible and (operation, fault.name) not in tried:
-                    campaign.excluded[operation, fault.name] = reason
 
     def set_applies(self, slug: str, *, applies: bool) -> None:
         """Record whether a check applies to the saga."""

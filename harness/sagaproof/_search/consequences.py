@@ -27,7 +27,6 @@ class SecondAttempt(NamedTuple):
     duplicates: tuple[str, ...] = ()
     repeats: tuple[str, ...] = ()
     skips: tuple[str, ...] = ()
-    is_canned: bool = False
 
 
 class Row(NamedTuple):
@@ -48,9 +47,6 @@ class Row(NamedTuple):
     is_logged: bool
     is_doubtful: bool
     second: SecondAttempt | None
-    guessed: tuple[str, ...] = ()
-    mocked_as: tuple[str, ...] = ()
-    warnings: tuple[str, ...] = ()
 
 
 def first_attempt(history: History) -> History:
@@ -82,7 +78,7 @@ def row_of(history: History, *, faults_max: int) -> Row | None:
 
 
 class Consequences:
-    """Compares a run with the fault-free one. The public methods read the declarations of its systems."""
+    """Compares a run with the fault-free one."""
 
     def __init__(self, history: History, fault_free: History) -> None:
         self.history = history
@@ -103,10 +99,6 @@ class Consequences:
         is_update = self.history.operations[effect.full].is_update or effect.cls < EffectClass.COMPENSABLE
         adds_row = any(change.before is None for change in effect.changes)
         return adds_row and effect.ref is not None and not is_update
-
-    def is_undo(self, effect: Effect) -> bool:
-        """Whether a write of the first attempt compensates another."""
-        return effect.undoes is not None
 
     def is_undone(self, effect: Effect) -> bool:
         """Whether nothing is left of a step after the first attempt."""
@@ -153,12 +145,12 @@ class Consequences:
         """The writes of the error path: compensations, alerts, and those of unknown purpose."""
         failed_at = self.failed[0].index if self.failed else len(self.first.calls)
         later = [effect for effect in self._writes if effect.call > failed_at]
-        return [effect for effect in later if self.is_undo(effect) or not self.is_usual(effect)]
+        return [effect for effect in later if effect.undoes is not None or not self.is_usual(effect)]
 
     @cached_property
     def _steps(self) -> list[Effect]:
         afterwards = {effect.id for effect in self._afterwards}
-        return [effect for effect in self._writes if effect.id not in afterwards and not self.is_undo(effect)]
+        return [effect for effect in self._writes if effect.id not in afterwards and effect.undoes is None]
 
     @cached_property
     def stays(self) -> list[Effect]:
@@ -250,11 +242,12 @@ class Consequences:
                 repeated.append(effect)
         created = [effect for effect in repeated if effect not in resent and self.is_creation(effect)]
         ending = self.last_ending
+        undos = [effect for effect in self._writes if effect.undoes is not None]
         return SecondAttempt(
             " ".join([self._caller(ending), *(error.type for error in ending.errors[:1])]),
             duplicates=self._names(created),
             repeats=self._names(effect for effect in repeated if effect not in created),
-            skips=self._missing([*self.stays, *filter(self.is_undo, self._writes), *writes]),
+            skips=self._missing([*self.stays, *undos, *writes]),
         )
 
     def _resent(self) -> Iterator[Effect]:

@@ -368,7 +368,7 @@ def observed(
     `"shop.billing.client"`. The service includes the objects that its calls return.
 
     It may also be a base URL, `"$NAME"` for a base URL in an environment variable, `"aws"` for boto3,
-    `"smtp"` for mail, `"mock:NAME"` for the mocks that `pytest --saga-scan` lists under that name, or
+    `"smtp"` for mail, `"mock:NAME"` for the mocks that replace that package or module, or
     `"activities"` for the activities of a Temporal workflow. With `fixture`, the URL or the object is the
     value of that fixture in each run.
 

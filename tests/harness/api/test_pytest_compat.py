@@ -11,7 +11,6 @@ from sagaproof.errors import InternalError
     ("name", "use"),
     [
         ("_pytest._code.code.ReprEntryNative", lambda: pytest_compat.plain_failure("text", "test_a.py", 1)),
-        ("_pytest.fixtures.call_fixture_func", pytest_compat.fixture_caller_name),
     ],
 )
 def test_a_missing_name_is_an_internal_error(name, use):

@@ -1,19 +1,15 @@
 """Values become JSON, texts become one printable line, and paths are shortened."""
 
 import json
-import ntpath
-import os
 from enum import IntEnum
 from typing import Any
 
 import pytest
-from tests.stdlib_patches import patch_for_sagaproof
 
 from sagaproof._report.formatting import (
     PathShortener,
     one_line,
     printable,
-    relative_path,
     shorten,
     show,
     to_json_value,
@@ -117,12 +113,6 @@ def test_stable_leaves_what_is_no_path_to_code_alone() -> None:
     text = "GET https://crm.test/tickets/9104 answered 503/all"
     assert PathShortener(stable=True).short(text) == text
     assert PathShortener(stable=True).short(f"{text} at /tmp/a b/c.py:7") == f"{text} at c.py:7"
-
-
-def test_a_windows_path_on_another_drive_stays_whole(monkeypatch):
-    patch_for_sagaproof(monkeypatch, os.path, "relpath", ntpath.relpath)
-    assert relative_path(r"C:\shop\app.py", r"C:\shop") == "app.py"
-    assert relative_path(r"D:\shop\app.py", r"C:\shop") == r"D:\shop\app.py"
 
 
 def test_windows_paths_are_shortened_in_the_html_report():

@@ -78,15 +78,13 @@ class Escalated(Caveat):
 
 
 class Suspicion(Caveat):
-    """A violation that rests on a guess, and is only a warning: how a mock fails, or what a copy does."""
+    """A violation that rests on a guess about how a mock fails, and so is only a warning."""
 
     __slots__ = ()
 
     @property
     def text(self) -> str:
         """The warning as a sentence."""
-        if self.kind == "duplicate":
-            return f"a retry can apply {self.operation} twice, but nothing shows that it creates anything"
         return (
             f"a failure of {self.operation} is mishandled with some of the errors that its mock may stand for"
         )

@@ -21,7 +21,6 @@ from sagaproof._intercept.mail import (
     mail_request,
     raw_fields,
 )
-from sagaproof._intercept.network_guard import discards_mail_to
 from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._intercept.tagging import tagged
 from sagaproof._sandbox.greenlet_bridge import wait
@@ -104,7 +103,7 @@ async def _create_connection(original: Callable[..., Any], client: Any, timeout:
     handler = None if has_own_socket else handler_for(target)
     client.sagaproof_has_fake = handler is not None
     if handler is None:
-        if has_own_socket or not (is_mail_observed() or discards_mail_to(target.host)):
+        if has_own_socket or not is_mail_observed():
             return await original(client, timeout)
         if is_loopback(target.host):
             try:

@@ -22,7 +22,6 @@ from sagaproof._intercept.mail import (
     mail_request,
     raw_fields,
 )
-from sagaproof._intercept.network_guard import discards_mail_to
 from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._intercept.tagging import tagged
 from sagaproof._wire.messages import MAIL_SEND, Failure, Response
@@ -90,7 +89,7 @@ def _get_socket(original: Callable[..., Any], client: Any, host: str, port: int,
     handler = handler_for(target)
     client.sagaproof_has_fake = handler is not None
     if handler is None:
-        if not is_mail_observed() and not discards_mail_to(target.host):
+        if not is_mail_observed():
             return original(client, host, port, timeout)
         if is_loopback(target.host):
             with suppress(ConnectionRefusedError):

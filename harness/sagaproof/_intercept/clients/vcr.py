@@ -12,7 +12,7 @@ from typing import Any
 
 from sagaproof._intercept.cassettes import open_cassette
 from sagaproof._intercept.forwarding import is_forwarding
-from sagaproof._intercept.interceptors import PATCHES, handler_for, is_active, is_only_watching
+from sagaproof._intercept.interceptors import PATCHES, handler_for, is_active
 from sagaproof._sandbox.patching import require, unpatched
 from sagaproof._wire.messages import Target
 from sagaproof._wire.observed import NotMocked
@@ -43,7 +43,7 @@ def _can_play(original: Callable[..., Any], cassette: Any, request: Any) -> Any:
 
 def _save(original: Callable[..., Any], cassette: Any, *args: Any, **options: Any) -> None:
     """Write nothing. `drop_unused_requests` would delete whatever a fault has kept the code from sending."""
-    if not is_active() or is_only_watching():
+    if not is_active():
         original(cassette, *args, **options)
 
 

@@ -1,21 +1,17 @@
-"""What other tests have shown about the failures of a function, as lines that a person can edit.
+"""The lines with which `errors=` describes the failures of a function.
 
-`503 returns False` and `timeout raises shop.errors.Down` were seen when its request failed. `503 logs and
-returns None` adds that it reported the failure itself. `raises shop.errors.Down` is a mock's `side_effect`.
+`503 returns False` and `timeout raises shop.errors.Down` say what it does if its request fails. `503 logs and
+returns None` adds that it reports the failure itself. `raises shop.errors.Down` is for any failure.
 """
 
 import pkgutil
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from typing import Final
 
 from sagaproof._intercept.failures.failed_call import FailedCall
 from sagaproof._intercept.failures.source import error_classes
 from sagaproof._wire.declarations import EVIDENCE_LINE
 from sagaproof._wire.messages import Failure
-
-OF_SUITE: Final[dict[str, list[str]]] = {}
-"""The lines of the audited suite, by the dotted name of the function."""
 
 
 def occasion_of(failed: FailedCall) -> str:
@@ -26,7 +22,7 @@ def occasion_of(failed: FailedCall) -> str:
 
 
 def seen_on(occasion: str | None, lines: Iterable[str]) -> list[tuple[str, str]]:
-    """Return the verb and the value of each line about an occasion. A `side_effect` has none."""
+    """Return the verb and the value of each line about an occasion. `raises CLASS` alone has none."""
     matches = filter(None, map(EVIDENCE_LINE.fullmatch, lines))
     return [(match["verb"], match["value"]) for match in matches if match["occasion"] == occasion]
 

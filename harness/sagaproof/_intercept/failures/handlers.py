@@ -62,14 +62,6 @@ def _quoted_fields(handler: ast.ExceptHandler, error: Exception) -> set[ast.AST]
     return {node for node in reads if node.attr in plain}
 
 
-def caught_classes(caller: FrameType | None) -> Iterator[type[Exception]]:
-    """Yield the classes that the handlers around a call name, innermost first, without the built-in ones."""
-    for frame, handler in _handlers_around(caller):
-        for kind in _caught_by(handler, ChainMap(frame.f_locals, frame.f_globals)):
-            if issubclass(kind, Exception) and kind.__module__ != "builtins":
-                yield kind
-
-
 def supply_mocked_classes(caller: FrameType | None) -> None:
     """Replace each Mock in an `except` clause around a call, like `client.exceptions.NotFound`, by a class.
 

@@ -6,7 +6,6 @@ from types import BuiltinFunctionType, FrameType, FunctionType, MethodType, Modu
 from typing import Any
 
 from sagaproof._intercept.failures.client import Client
-from sagaproof._intercept.failures.evidence import OF_SUITE
 from sagaproof._intercept.failures.libraries import library_of
 from sagaproof._intercept.failures.wrapper import Wrapper
 from sagaproof._intercept.mocks.origins import Origin
@@ -33,7 +32,7 @@ def client_of(
         name = "" if origin is None else f"{modules[0] if modules else user}.{origin.service}.{origin.path}"
     holder = subject if origin is None else _subject(origin.owner)
     owner = holder if isinstance(holder, type) else None
-    wrapper = Wrapper(name, modules, function, owner, _function(fake), tuple(OF_SUITE.get(name, ())))
+    wrapper = Wrapper(name, modules, function, owner, _function(fake))
     return Client(subject.__name__ if subject is not None and modules else "the client", wrapper=wrapper)
 
 

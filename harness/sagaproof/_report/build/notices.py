@@ -21,7 +21,7 @@ class NoticeFields(TypedDict):
 
 def notice_fields(notices: Iterable[Notice], *, is_shard: bool) -> NoticeFields:
     """Return the fields for these notices, without repetitions."""
-    distinct = list(dict.fromkeys(notice._replace(run=None, guess="") for notice in notices))
+    distinct = list(dict.fromkeys(notice._replace(run=None) for notice in notices))
     # A merge decides on the failing notices separately. Sorting makes its order that of an unsharded run.
     ordered = sorted(distinct, key=lambda notice: (notice.kind != "error", not notice.fails))
     open_gaps = [notice for notice in distinct if is_shard and notice.is_gap]
