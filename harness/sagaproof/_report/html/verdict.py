@@ -1,19 +1,8 @@
 """The verdict on one scenario. It is a pass only if a check has judged some run."""
 
-from typing import Final
-
 from sagaproof._report.findings import new_findings
 from sagaproof._report.schema import CheckPart, ScenarioPart
 from sagaproof._report.text.checked import judged_runs
-
-_AUDIT_RULES: Final = frozenset(
-    {
-        *("crashing-handler", "skipped-undo", "orphan", "lost-work", "early-removal", "emptied-retry"),
-        *("repeated-creation", "unchecked-failure", "failure-as-data", "false-success", "failed-read"),
-        *("uneven-tolerance", "silent-clean-up"),
-    }
-)
-"""What a stored report of the audit, which releases up to 0.4.0 had, may list in place of checks."""
 
 
 def verdict(scenario: ScenarioPart) -> str:
@@ -53,5 +42,5 @@ def has_only_rules(scenario: ScenarioPart) -> bool:
 
 
 def _checks_without_rules(scenario: ScenarioPart) -> list[CheckPart]:
-    """A report lists a rule of the audit among the checks, but only if it was violated."""
-    return [one for one in scenario.checks if one.check not in _AUDIT_RULES]
+    """A stored audit lists its rules among the checks, and counts only the runs that violated them."""
+    return [one for one in scenario.checks if one.held or one.not_reached or not one.violated]
