@@ -6,7 +6,7 @@ a coverage tool that starts after the plugins still measures the whole package.
 It has no assertions, so PYTEST_DONT_REWRITE.
 """
 
-# ruff: noqa: PLC0415  # deferring imports is the purpose of this module
+# ruff: noqa: PLC0415  # pytest reads each name of a plugin, which would resolve a lazy import
 import inspect
 import os
 import sys

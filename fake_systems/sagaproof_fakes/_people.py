@@ -1,12 +1,11 @@
 """Made-up people for set-up that names nobody: the n-th is the same in every run."""
 
 from functools import lru_cache
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
+
+lazy from faker import Faker, config
 
 from sagaproof.errors import UsageError, suggest
-
-if TYPE_CHECKING:
-    from faker import Faker
 
 # Users' tests and stored scripts contain these names, and Faker's output changes between its versions.
 _NAMES: Final = (
@@ -41,8 +40,6 @@ def person(number: int, locale: str | None = None) -> Person:
 
 @lru_cache
 def _faker(locale: str) -> Faker:
-    from faker import Faker, config  # noqa: PLC0415  # slow to import
-
     if locale not in config.AVAILABLE_LOCALES:
         raise UsageError(f"Faker has no locale {locale!r}", advice=suggest(locale, config.AVAILABLE_LOCALES))
     return Faker(locale, providers=["faker.providers.person"])

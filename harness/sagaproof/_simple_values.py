@@ -5,18 +5,17 @@ import warnings
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, nullcontext
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-if TYPE_CHECKING:
-    from hypothesis.strategies import SearchStrategy
+lazy from hypothesis import HealthCheck, Phase, find, settings
+lazy from hypothesis.strategies import SearchStrategy
+lazy from hypothesis_jsonschema import from_schema
 
 _TRIES: Final = 200
 
 
 def simplest(strategy: SearchStrategy[Any], condition: Callable[[Any], bool]) -> Any:
     """Return the simplest value that meets a condition, always the same. Raises as `hypothesis.find` does."""
-    from hypothesis import HealthCheck, Phase, find, settings  # noqa: PLC0415  # slow to import
-
     how = settings(
         max_examples=_TRIES,
         database=None,
@@ -30,8 +29,6 @@ def simplest(strategy: SearchStrategy[Any], condition: Callable[[Any], bool]) ->
 
 def simplest_text(limits: Mapping[str, Any]) -> str | None:
     """Return the simplest text with a pattern and a length, or None if none is found."""
-    from hypothesis_jsonschema import from_schema  # noqa: PLC0415  # slow to import
-
     schema = {name: limits[name] for name in ("pattern", "minLength", "maxLength") if name in limits}
     try:
         # Hypothesis refuses to start inside a test with `@given`, unless that is in another thread.

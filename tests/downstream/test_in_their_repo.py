@@ -94,6 +94,7 @@ class Desk(AgentMachine):
     agent = Dispatcher
     scripts = [CREDIT_THEN_REPLY]
     set_up = staticmethod(check_in)
+    options = {"level": "basic"}
 
 
 TestDesk = Desk.TestCase

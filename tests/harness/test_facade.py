@@ -24,16 +24,14 @@ def test_each_is_there_with_words_of_its_own(name: str) -> None:
     assert name in dir(sagaproof)
 
 
-def test_those_that_are_found_are_those_that_a_type_checker_sees() -> None:
-    tree = ast.parse(inspect.getsource(sagaproof))
-    checked = next(node for node in tree.body if isinstance(node, ast.If))
-    seen = {
-        alias.asname or alias.name
-        for node in checked.body
-        if isinstance(node, ast.ImportFrom)
-        for alias in node.names
+def test_no_other_name_of_ours_is_imported() -> None:
+    imports = (
+        node for node in ast.parse(inspect.getsource(sagaproof)).body if isinstance(node, ast.ImportFrom)
+    )
+    names = {
+        alias.asname or alias.name for node in imports if node.module != "importlib" for alias in node.names
     }
-    assert seen == set(sagaproof.__all__)
+    assert names == set(sagaproof.__all__)
 
 
 def test_an_unknown_name_is_an_attribute_error() -> None:

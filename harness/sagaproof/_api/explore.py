@@ -16,6 +16,7 @@ from sagaproof._model.script import Script
 from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._wire.vendor import DialectSpec
 from sagaproof.errors import UsageError
+lazy from sagaproof._api.campaigns import explore_directly
 
 
 @overload
@@ -204,8 +205,6 @@ def _test_function(exploration: Exploration) -> Callable[..., None]:
         if call is not None:
             call(args, kwargs)
             return
-        from sagaproof._api.campaigns import explore_directly  # noqa: PLC0415  # needed only outside pytest
-
         explore_directly(exploration, args, kwargs)
 
     setattr(explored, MARK, exploration)

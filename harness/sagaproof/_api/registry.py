@@ -20,6 +20,7 @@ from sagaproof._wire.undos_elsewhere import services_for_undos
 from sagaproof._wire.vendor import DialectSpec, VendorDialect, set_dialect
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
+lazy from sagaproof._rest.dialect import rest_system
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,8 +160,6 @@ def _system(spec: SystemSpec) -> System:
     if isinstance(made, ObservedService):
         system = ObservedSystem(made)
     elif isinstance(made, RestService):
-        from sagaproof._rest.dialect import rest_system  # noqa: PLC0415  # slow to import
-
         system = rest_system(made)
     elif isinstance(made, DatabaseSpec):
         system = Database(made)

@@ -38,6 +38,7 @@ from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._versions import require_supported
 from sagaproof._world.system import System
 from sagaproof.errors import UsageError, suggest
+lazy from sagaproof._drivers.model_api.driver import ApiDriver
 
 
 def systems_of_test(exploration: Exploration | None, options: ProjectOptions) -> dict[str, System]:
@@ -156,8 +157,6 @@ def _framework_driver(
     if agent.framework == "mcp":
         make = load("mcp").McpDriver
     elif agent.framework == "model_api":
-        from sagaproof._drivers.model_api.driver import ApiDriver  # noqa: PLC0415  # most tests have no agent
-
         make = ApiDriver
     return make(agent, recover, set_up)
 

@@ -1,24 +1,24 @@
-"""Options, output streams and exit codes that the subcommands share."""
+"""Options, output streams and exit codes that the subcommands share.
 
-# ruff: noqa: PLC0415 - `sagaproof saga` imports this module without the dependencies of the harness
+`sagaproof saga` imports this module without the dependencies of the harness.
+"""
 
 import inspect
 import os
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, redirect_stdout
-from typing import TYPE_CHECKING, Annotated, Any, Final
+from typing import Annotated, Any, Final
 
 import typer
 
 from _sagaproof_options import CAMPAIGN_OPTIONS, options_for
 from sagaproof._printable import printable, printable_json
 from sagaproof.errors import SagaproofError
-
-if TYPE_CHECKING:
-    from sagaproof._api.progress import ProgressLine
-    from sagaproof._report.schema import Report
-
+lazy from sagaproof._api.progress import ProgressLine
+lazy from sagaproof._report.json_file import as_json
+lazy from sagaproof._report.schema import Report
+lazy from sagaproof._report.text.console import EscapingConsole
 
 USAGE_ERROR: Final = 3
 EXIT_CODES: Final = (
@@ -89,8 +89,6 @@ class Output:
     """
 
     def __init__(self, *, as_json: bool, verbosity: int = 0) -> None:
-        from sagaproof._report.text.console import EscapingConsole
-
         self.as_json = as_json
         self.verbosity = verbosity
         self._stdout = sys.stdout
@@ -99,8 +97,6 @@ class Output:
 
     def write_report(self, report: Report) -> None:
         """Write a report as JSON to standard output."""
-        from sagaproof._report.json_file import as_json
-
         self.write_json(as_json(report))
 
     def write_json(self, text: str) -> None:
@@ -136,8 +132,6 @@ class Output:
     @contextmanager
     def show_progress(self, name: str) -> Iterator[ProgressLine | None]:
         """Yield a progress callback for a scenario, or None without a terminal."""
-        from sagaproof._api.progress import ProgressLine
-
         if not self.err.is_terminal:
             yield None
             return

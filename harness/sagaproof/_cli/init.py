@@ -3,16 +3,14 @@
 import shlex
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Final
+from typing import Annotated, Final
 
 import typer
 
 from sagaproof._cli.common import USAGE_ERROR, CommandExit, echo
 from sagaproof._report.files import write_atomically
 from sagaproof.errors import SagaproofError, UsageError
-
-if TYPE_CHECKING:
-    from sagaproof._scaffold.project import Scaffold
+lazy from sagaproof._scaffold.project import Scaffold, scaffold_project
 
 EPILOG: Final = (
     "Exit codes: 0 done, or nothing to do. 3 nothing was written: the folder is missing or read-only, "
@@ -47,8 +45,6 @@ def init_command(
 
 
 def _init(folder: Path, saga: str, *, force: bool, dry_run: bool) -> None:
-    from sagaproof._scaffold.project import scaffold_project  # noqa: PLC0415
-
     root = folder.resolve()
     scaffold = scaffold_project(root, saga=saga, force=force)
     if not dry_run:

@@ -23,6 +23,7 @@ from sagaproof._report.build.scenario import build_scenario
 from sagaproof._report.problems import problems_of
 from sagaproof._search.expected_findings import Outcome
 from sagaproof.errors import UsageError, suggest
+lazy from sagaproof._machine.profiles import saved_only
 
 EPILOG = "Exit codes: 0 written, or already present. 3 no finding, the name is taken, or a usage error."
 
@@ -135,8 +136,6 @@ class _Collector:
 
 def _from_machines(target: str, plan: str | None) -> list[str]:
     """Return the tests for what the grid and the saved examples of Hypothesis show. None is generated."""
-    from sagaproof._machine.profiles import saved_only  # noqa: PLC0415  # it loads Hypothesis
-
     collector = _Collector()
     with saved_only():
         code = pytest.main([target, "-q", *IN_PROCESS_ARGUMENTS], plugins=[collector])

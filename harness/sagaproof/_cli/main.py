@@ -9,6 +9,7 @@ import typer
 import sagaproof
 from sagaproof._cli import saga
 from sagaproof._cli.common import EXIT_CODES, USAGE_ERROR, CommandExit, echo
+lazy from sagaproof._cli import explain, init, keep, listing, replay, report, run, selfcheck
 
 app = typer.Typer(
     name="sagaproof",
@@ -21,8 +22,6 @@ app = typer.Typer(
 
 
 def _add_harness_commands() -> None:
-    from sagaproof._cli import explain, init, keep, listing, replay, report, run, selfcheck  # noqa: PLC0415
-
     app.command("init", epilog=init.EPILOG)(init.init_command)
     app.command("run", epilog=EXIT_CODES)(run.run_command)
     app.command("replay", epilog=EXIT_CODES)(replay.replay_command)

@@ -1,6 +1,5 @@
 """The `sagaproof saga` commands: list, show, resolve, retry and prune the sagas in a production journal."""
 
-# ruff: noqa: PLC0415  # the runtime needs pydantic 2, and the other commands work without it
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -12,6 +11,8 @@ import typer
 from sagaproof._cli.common import USAGE_ERROR, CommandExit, JsonFlag, echo
 from sagaproof.errors import SagaproofError
 from sagaproof.saga.redaction import redact_text
+lazy from sagaproof._cli import journals
+lazy from sagaproof.saga import Decision, DecisionRefused, JournalError, SagaError
 
 _EPILOG: Final = (
     "Exit codes: 0 done. 1 the decision was refused. 2 the decision is recorded, but an escalation is "
@@ -38,8 +39,6 @@ _Id = Annotated[
 def list_sagas(journal: _Journal, *, as_json: JsonFlag = False) -> None:
     """List the unsettled sagas with their state, age, pivot and pending calls."""
     with _exit_on_error():
-        from sagaproof._cli import journals
-
         found = journals.unsettled(journal)
     if as_json:
         echo(
@@ -53,8 +52,6 @@ def list_sagas(journal: _Journal, *, as_json: JsonFlag = False) -> None:
 def show_saga(journal: _Journal, saga: _Saga, *, as_json: JsonFlag = False) -> None:
     """Show the records of a saga and its open case."""
     with _exit_on_error():
-        from sagaproof._cli import journals
-
         found = journals.read_overview(journal, saga)
     echo(json.dumps(found.to_json(), indent=1) if as_json else journals.format_details(found))
 
@@ -83,8 +80,6 @@ def resolve_saga(
 ) -> None:
     """Settle a saga without making calls, or answer a request for approval."""
     with _exit_on_error():
-        from sagaproof._cli import journals
-
         _exit_with(
             journals.resolve(
                 journal, saga, journals.parse_decision(choice, reason, steps or [], call), by, name
@@ -113,9 +108,6 @@ def retry_saga(
 ) -> None:
     """Retry the compensations of an escalated saga, or resume a parked one."""
     with _exit_on_error():
-        from sagaproof._cli import journals
-        from sagaproof.saga import Decision
-
         decision = Decision.go_on(reason) if forward else Decision.retry(reason, anyway=anyway)
         _exit_with(journals.retry(journal, saga, decision, by, name, factory=runtime))
 
@@ -134,8 +126,6 @@ def prune_sagas(
 ) -> None:
     """Delete old, finished sagas. A request for a deleted saga runs again."""
     with _exit_on_error():
-        from sagaproof._cli import journals
-
         echo(journals.prune(journal, older_than, dry_run=dry_run))
 
 
@@ -148,11 +138,6 @@ def _exit_with(result: tuple[str, bool]) -> NoReturn:
 
 @contextmanager
 def _exit_on_error() -> Iterator[None]:
-    try:
-        from sagaproof.saga import DecisionRefused, JournalError, SagaError
-    except ImportError as error:
-        echo(f"error: {error}", err=True)
-        raise CommandExit(USAGE_ERROR) from error
     try:
         yield
     except DecisionRefused as error:

@@ -1,20 +1,21 @@
 """`world.journal`: the production journal, in memory, with its writes as fault points."""
 
+import sys
 from collections.abc import Callable, Hashable, Iterable
 from contextlib import closing
+from importlib import import_module
 from pathlib import Path
-from sqlite3 import connect
-from typing import TYPE_CHECKING, Any
+from sqlite3 import Connection, connect
+from typing import Any
 
 from sagaproof._inject.storage_faults import Store
 from sagaproof._intercept.builtin_stores import database
 from sagaproof._intercept.world_handle import WorldHandle
-
-if TYPE_CHECKING:
-    from sqlite3 import Connection
-
-    from sagaproof.saga.journal import Journal
-
+lazy from sagaproof.saga._journal import sqlite as sqlite_journal
+lazy from sagaproof.saga._journal.leases import Lease, ParkedSaga
+lazy from sagaproof.saga._journal.sqlite import SqliteJournal
+lazy from sagaproof.saga._journal.state import Decided
+lazy from sagaproof.saga.journal import Journal, JournalError, Record
 
 _NEW = "WHERE id > ?"
 
@@ -35,8 +36,6 @@ def journal_store(journal: Journal) -> Store:
 
     def outdate(old: tuple[Any, int]) -> None:
         """Write a valid record of a kind that this release does not know."""
-        from sagaproof.saga._journal import sqlite as sqlite_journal  # noqa: PLC0415  # most sagas have none
-
         rows = ask(f"SELECT id, saga, number, body FROM record {_NEW}", (old[1],)).fetchall()  # noqa: S608
         for row, saga, number, body in rows:
             sum_ = sqlite_journal._checksum(saga, number, _KIND, body)  # noqa: SLF001  # as that release would
@@ -57,18 +56,9 @@ _KIND = "of-a-later-release"
 
 def _refused(error: OSError) -> BaseException:
     """Convert a disk error as the journal does."""
-    from sagaproof.saga.journal import JournalError  # noqa: PLC0415  # most sagas have none
-
     known = JournalError(f"the journal world.journal: the record was not kept: {error.strerror}")
     known.__cause__ = error
     return known
-
-
-if TYPE_CHECKING:
-    from sagaproof.saga._journal.leases import Lease, ParkedSaga
-    from sagaproof.saga._journal.sqlite import SqliteJournal
-    from sagaproof.saga._journal.state import Decided
-    from sagaproof.saga.journal import Record
 
 
 _LEASES = "SELECT saga, epoch, attempts, parked, told, settled FROM lease ORDER BY saga"
@@ -182,6 +172,8 @@ class Journals:
     """
 
     def __init__(self) -> None:
+        if "sagaproof.saga.journal" in sys.modules:  # the test has a runtime; a run must not import
+            import_module("sagaproof.saga._journal.sqlite")
         self._file: Path | None = None
         self._empty = b""
         self._journal: SqliteJournal | None = None
@@ -233,8 +225,6 @@ class Journals:
 
 def _opened(path: Path | str) -> SqliteJournal:
     """Open a journal whose errors do not mention its path, since histories contain their text."""
-    from sagaproof.saga._journal.sqlite import SqliteJournal  # noqa: PLC0415  # most sagas have none
-
     journal = SqliteJournal(path)
     journal.path = "world.journal"
     return journal

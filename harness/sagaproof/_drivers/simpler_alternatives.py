@@ -6,12 +6,11 @@ from sagaproof._model.claim import Claim
 from sagaproof._model.fault import FORWARDED
 from sagaproof._model.history import History
 from sagaproof._model.point import Phase
+from sagaproof.saga.advice import advice
 
 
 def advice_for(baselines: Iterable[History]) -> list[str]:
     """Return the advice for these runs. Incomplete runs, own backends and vendors get none."""
-    from sagaproof.saga.advice import advice  # noqa: PLC0415  # imports the whole runtime
-
     whole = [h for h in baselines if h.claim is Claim.COMPLETED and h.script.give_up_after is None]
     operations = [call.operation for history in whole for call in history.calls]
     if any(FORWARDED in one.traits or one.is_commit or one.vendor for one in operations):

@@ -1,11 +1,13 @@
 """Connect intercepted requests to the systems of a world, through the gate."""
 
 import asyncio
+import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from functools import partial
+from importlib import import_module
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from sagaproof._inject.gate import Gate
@@ -123,6 +125,11 @@ class Dispatcher:
         self._turns: dict[asyncio.AbstractEventLoop, Turns] = {}
 
     def __enter__(self) -> Self:
+        # What a run may need is imported before it.
+        if any(system.spec.app is not None for system in self.observed):
+            import_module("httpx")
+        if "respx" in sys.modules:
+            import_module(f"{__package__}.mounts.exchange")
         mocks = tuple(system.spec.target for system in self.observed if system.spec.is_mock)
         self._stack.enter_context(intercepting(self, smtp=self._hosts.has_smtp, mocks=mocks))
         return self

@@ -11,6 +11,8 @@ from contextvars import ContextVar
 from functools import cache
 from typing import Any, Final, NoReturn
 
+lazy import httpx
+
 from sagaproof._intercept.cassettes import played
 from sagaproof._intercept.socket_addresses import is_loopback
 from sagaproof._intercept.tagging import tags_of
@@ -162,8 +164,6 @@ def _any_certificate() -> ssl.SSLContext:
 
 def send_to_app(app: Any, request: Request) -> Response:
     """Have an ASGI or WSGI application handle a request in this process."""
-    import httpx  # noqa: PLC0415  # slow to import, and most tests use another client
-
     headers = [(name, value) for name, value in request.headers if name.lower() not in _NOT_FORWARDED]
     native = httpx.Request(request.target.method, request.url, headers=headers, content=request.body)
     if inspect.iscoroutinefunction(app) or inspect.iscoroutinefunction(type(app).__call__):

@@ -5,13 +5,11 @@ examples shrink, does not depend on the version of Faker.
 """
 
 from functools import cache
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy from faker import Faker
 
 from sagaproof._words import is_free_text, is_recipient, words_of
-
-if TYPE_CHECKING:
-    from faker import Faker
-
 
 _PEOPLE: Final = ("full", "customer", "contact", "guest", "passenger", "patient", "recipient")
 _METHODS: Final = {
@@ -52,6 +50,4 @@ def _generated(method: str) -> tuple[str, ...]:
 
 @cache
 def _faker(locale: str) -> Faker:
-    from faker import Faker  # noqa: PLC0415  # slow to import
-
     return Faker(locale, providers=[f"faker.providers.{name}" for name in _PROVIDERS])

@@ -6,6 +6,11 @@ from typing import Any, Final
 
 from hypothesis.errors import NoSuchExample, Unsatisfiable
 from hypothesis.strategies import SearchStrategy, uuids
+lazy from hypothesis_jsonschema import from_schema
+lazy from jsonschema import Draft202012Validator as Validator
+lazy from jsonschema.exceptions import UnknownType
+lazy from referencing import Registry
+lazy from referencing.exceptions import Unresolvable
 
 from sagaproof._simple_values import simplest
 from sagaproof.errors import UsageError
@@ -84,11 +89,6 @@ class ArgumentSchema:
 
     def accepts(self, value: Any) -> bool:
         """Return whether a value is valid. Remote references are never fetched."""
-        from jsonschema import Draft202012Validator as Validator  # noqa: PLC0415  # slow to import
-        from jsonschema.exceptions import UnknownType  # noqa: PLC0415
-        from referencing import Registry  # noqa: PLC0415
-        from referencing.exceptions import Unresolvable  # noqa: PLC0415
-
         validator = Validator(self._whole, registry=Registry(), format_checker=Validator.FORMAT_CHECKER)
         try:
             return bool(validator.is_valid(value))
@@ -97,8 +97,6 @@ class ArgumentSchema:
 
     def generator(self, tool: str, argument: str) -> tuple[SearchStrategy[Any], Any]:
         """Return a strategy for valid values, and a simple one. Raises `CannotGenerate` if there is none."""
-        from hypothesis_jsonschema import from_schema  # noqa: PLC0415  # slow to import
-
         try:
             strategy = from_schema(_for_generator(self._whole), custom_formats=_FORMATS, allow_x00=False)
             strategy = strategy.filter(self.accepts)

@@ -20,6 +20,7 @@ from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof.errors import SagaproofError
 from sagaproof.saga.redaction import redact_text
+lazy from sagaproof._machine.run_script import Found
 
 _TOOLS_MAX: Final = 5
 
@@ -132,8 +133,6 @@ def _leaves(error: BaseException) -> list[BaseException]:
 
 
 def _is_problem(error: BaseException) -> bool:
-    from sagaproof._machine.run_script import Found  # noqa: PLC0415  # loaded only if there is a machine
-
     return isinstance(error, Found)
 
 

@@ -11,17 +11,15 @@ from sagaproof._input import REPORT_BYTES_MAX, read_text
 from sagaproof._report.json_file import as_json, from_json
 from sagaproof._report.schema import Report
 from sagaproof.errors import UsageError, suggest
+lazy from sagaproof._report.html.page import as_html
+lazy from sagaproof._report.text.console import as_text
 
 
 def _as_html(report: Report) -> str:
-    from sagaproof._report.html.page import as_html  # noqa: PLC0415  # most sessions write no page
-
     return as_html(report)
 
 
 def _as_text(report: Report) -> str:
-    from sagaproof._report.text.console import as_text  # noqa: PLC0415  # rich is slow to import
-
     return as_text(report)
 
 

@@ -12,7 +12,7 @@ from sagaproof._rest.fake import OWN_FIELDS, RestFake
 from sagaproof._rest.guesses import Guesses
 from sagaproof._rest.keys import Keys
 from sagaproof._rest.meaning import Meanings
-from sagaproof._rest.objects import IdForm, seed_id_of
+from sagaproof._rest.objects import IdForm, seed_id_of, seeds
 from sagaproof._rest.openapi import Match, document_at
 from sagaproof._rest.orders import Act, Order
 from sagaproof._rest.routes import Kind, Route, collection_of
@@ -198,6 +198,7 @@ class RestDialect:
 
 def rest_system(service: RestService) -> System:
     """Return a new fake with its dialect. Raises `UsageError` if its document cannot be read."""
+    seeds()  # imports Faker, which must not happen in a run
     fake = RestFake(service.name)
     fake._dialect = RestDialect(service, fake)  # noqa: SLF001  # as `set_dialect` does for a vendor
     return fake

@@ -7,6 +7,8 @@ from typing import Any, Final, NamedTuple
 from uuid import UUID
 from zlib import crc32
 
+lazy from faker import Faker
+
 from sagaproof._model.effect import Record
 from sagaproof._wire.normalize import leaves
 from sagaproof._words import is_reference, is_search_text
@@ -34,8 +36,6 @@ _LITERAL: Final = re.compile(r"'([^']+)'|\"([^\"]+)\"|([\w.+-]+@[\w.-]+)")
 @cache
 def seeds() -> dict[str, Record]:
     """Return the first objects of any collection, by id."""
-    from faker import Faker  # noqa: PLC0415  # slow to import
-
     providers = [f"faker.providers.{name}" for name in ("company", "internet", "lorem", "person")]
     faker = Faker("en_US", providers=providers)
     faker.seed_instance(0)

@@ -5,6 +5,8 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 from typing import Any, Final
 
+lazy from jsonschema import Draft202012Validator as Validator
+
 type Schema = Mapping[str, Any]
 
 _DEPTH_MAX: Final = 10
@@ -144,8 +146,6 @@ def _types_of_limit(name: str) -> tuple[type, ...]:
 @lru_cache(maxsize=8192, typed=True)
 def is_within(limits: Limits, value: str | float) -> bool:
     """Return whether a text or a number keeps to some limits. A limit that makes no sense is none."""
-    from jsonschema import Draft202012Validator as Validator  # noqa: PLC0415  # slow to import
-
     try:
         return bool(Validator(dict(limits), format_checker=Validator.FORMAT_CHECKER).is_valid(value))
     except re.error, ArithmeticError:  # such as `\p{L}`, which Python lacks

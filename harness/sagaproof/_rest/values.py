@@ -46,6 +46,7 @@ class Values:
         self._id_forms: dict[Limits, IdForm] = {}
         # Hypothesis reads clocks and seeds `random`, so it must not start in the middle of a run.
         self._texts = {limits: simplest_text(dict(limits)) for limits in self._patterns_in(content)}
+        is_within((), "")  # imports jsonschema, which must not happen in a run either
 
     def _patterns_in(self, content: Schema) -> list[Limits]:
         """Return the limits of the required fields and the ids for which only a generator has a value."""

@@ -28,6 +28,7 @@ from sagaproof._sandbox.active_run import OnIdle, run_of_thread
 from sagaproof._sandbox.background_tasks import BackgroundTasks
 from sagaproof._sandbox.ctrl_c import CtrlC
 from sagaproof._sandbox.finalizers import is_finalizing
+from sagaproof._sandbox.lazy_imports import resolve_users_imports
 from sagaproof._sandbox.leftover_threads import ThreadsOfRun
 from sagaproof._sandbox.quiet_output import Quiet
 from sagaproof._sandbox.randomness import Randomness
@@ -144,15 +145,11 @@ class Environment:
     def __enter__(self) -> Self:
         with ExitStack() as stack:
             stack.callback(self.journals.close)
-            for part in (
-                self.dispatcher,
-                self.databases,
-                self._leaks,
-                self._time,
-                self._randomness,
-                self._watchdog,
-            ):
+            for part in (self.dispatcher, self.databases, self._leaks):
                 stack.enter_context(part)
+            resolve_users_imports()  # the network is guarded by now, and time is still real
+            for sandbox in (self._time, self._randomness, self._watchdog):
+                stack.enter_context(sandbox)
             declared_mocks[:] = [system.spec for system in self.dispatcher.observed if system.spec.is_mock]
             stack.callback(declared_mocks.clear)
             self._stack = stack.pop_all()

@@ -13,7 +13,7 @@ from sagaproof._model.state_snapshots import Incomparable, shifts, snapshot
 from sagaproof._run.named_arguments import Fixtures, named_arguments, place_of, required_names
 from sagaproof.errors import UsageError
 
-_UNREAD: Final = sentinel("_UNREAD")
+_UNREAD: Final[object] = sentinel("_UNREAD")
 _BOOKKEEPING: Final = frozenset({"RESUME", "COPY_FREE_VARS", "NOP", "RETURN_VALUE"})
 _LOADS: Final = ("LOAD_FAST", "LOAD_GLOBAL", "LOAD_DEREF", "LOAD_ATTR")
 

@@ -57,9 +57,17 @@ def patch_freezegun(patches: ExitStack, wall_ns: Callable[[], int | None]) -> bo
             return tick(factory)
         return factory.time_to_freeze + timedelta(seconds=0 if now is None else now / 1e9 - START)
 
+    attributes_of = require(api, "_get_module_attributes")
+
+    def without_imports(module: Any) -> Any:
+        """A freeze reads each name of each module, which would resolve our lazy imports in a run."""
+        is_ours = str(getattr(module, "__name__", "")).startswith("sagaproof")
+        return list(vars(module).items()) if is_ours else attributes_of(module)
+
     seconds, nanoseconds = require(api, "_get_fake_monotonic"), require(api, "_get_fake_monotonic_ns")
     replacements: list[tuple[Any, str, Any]] = [
         (api.TickingDateTimeFactory, "__call__", virtual_tick),
+        (api, "_get_module_attributes", without_imports),
         (api, "_get_fake_monotonic", lambda: seconds() + elapsed()),
         (api, "_get_fake_monotonic_ns", lambda: nanoseconds() + round(elapsed() * 1e9)),
     ]

@@ -17,6 +17,7 @@ from sagaproof._run.runner import Runner
 from sagaproof._search.settings import Settings
 from sagaproof._sometimes.protocol import Sometimes
 from sagaproof._world.system import System
+lazy from sagaproof._coverage.runner import MeasuredRunner
 
 
 class Pattern(NamedTuple):
@@ -114,6 +115,4 @@ def _kind(settings: Settings) -> type[Runner]:
     """Choose the runner class, importing coverage.py only if it is needed."""
     if not settings.coverage:
         return Runner
-    from sagaproof._coverage.runner import MeasuredRunner  # noqa: PLC0415  # optional dependency
-
     return MeasuredRunner

@@ -18,6 +18,7 @@ from sagaproof._search.settings import Exclusion
 from sagaproof._search.subject import Subject
 from sagaproof._selfcheck.trials import BugTrial, TrialStatus, run_trial
 from sagaproof.errors import InternalError
+lazy from sagaproof._selfcheck.random_search import random_search
 
 FirstRun = int | None
 """The 1-based number of the first run with an expected finding, or None."""
@@ -130,8 +131,6 @@ def shows_in_a_run(planted: Planted, subject: Subject) -> bool:
 
 def compare(trial: BugTrial, subject: Subject, examples: Sequence[int], seeds: Sequence[int]) -> Row:
     """Run the simpler strategies on the bug of a trial. Raises `InternalError` if a check crashes."""
-    from sagaproof._selfcheck.random_search import random_search  # noqa: PLC0415  # Hypothesis loads slowly
-
     errors = by_single_errors(trial.planted, subject)
     drawn = random_search(trial.planted, subject, examples, seeds)
     return Row(trial.planted, _first_run(trial), _first_run(errors), drawn)

@@ -1,56 +1,34 @@
 """The production runtime: run tool calls as a saga that completes, is compensated or is escalated.
 
 Most names are imported on first use, because the harness needs `redaction` and `advice` without the engine.
+`advice` and `tool` cannot be lazy: importing their modules would rebind the names.
 """
-
-from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final
 
 from sagaproof.saga.advice import advice
 from sagaproof.saga.errors import NotApplied, NothingToUndo, PartialEffect, SagaError, SagaMisuse, ToolMistake
 from sagaproof.saga.tool import ABSENT, IN_FLIGHT, EffectClass, Found, Retry, Step, Tool, Unseen, tool
-
-if TYPE_CHECKING:
-    from sagaproof.saga._cases.case import CallableDesk, Case, CaseStep, Desk, LogDesk
-    from sagaproof.saga._engine.admission import Call
-    from sagaproof.saga._engine.ending import Ending, Status
-    from sagaproof.saga._engine.pivot import PivotView
-    from sagaproof.saga._journal.leases import Lease, LeasedJournal, ParkedSaga
-    from sagaproof.saga._journal.spent_keys import spent_keys_of
-    from sagaproof.saga._journal.sqlite import SqliteJournal
-    from sagaproof.saga._journal.state import Decided
-    from sagaproof.saga._tools.classify import Verdict
-    from sagaproof.saga._tools.result import Outcome, Result
-    from sagaproof.saga.aio import AsyncRuntime, AsyncSaga
-    from sagaproof.saga.decision import Choice, Decision, DecisionRefused
-    from sagaproof.saga.journal import (
-        Journal,
-        JournalError,
-        Leased,
-        Parked,
-        Record,
-        Superseded,
-        UnreadableJournal,
-    )
-    from sagaproof.saga.runtime import Runtime, Saga
-
-# `advice` and `tool` cannot be deferred: importing their modules would rebind the names.
-_DEFERRED: Final = {
-    "_cases.case": ("CallableDesk", "Case", "CaseStep", "Desk", "LogDesk"),
-    "_engine.admission": ("Call",),
-    "_engine.ending": ("Ending", "Status"),
-    "_engine.pivot": ("PivotView",),
-    "_journal.leases": ("Lease", "LeasedJournal", "ParkedSaga"),
-    "_journal.spent_keys": ("spent_keys_of",),
-    "_journal.sqlite": ("SqliteJournal",),
-    "_journal.state": ("Decided",),
-    "_tools.classify": ("Verdict",),
-    "_tools.result": ("Outcome", "Result"),
-    "aio": ("AsyncRuntime", "AsyncSaga"),
-    "decision": ("Choice", "Decision", "DecisionRefused"),
-    "journal": ("Journal", "JournalError", "Leased", "Parked", "Record", "Superseded", "UnreadableJournal"),
-    "runtime": ("Runtime", "Saga"),
-}
+lazy from sagaproof.saga._cases.case import CallableDesk, Case, CaseStep, Desk, LogDesk
+lazy from sagaproof.saga._engine.admission import Call
+lazy from sagaproof.saga._engine.ending import Ending, Status
+lazy from sagaproof.saga._engine.pivot import PivotView
+lazy from sagaproof.saga._journal.leases import Lease, LeasedJournal, ParkedSaga
+lazy from sagaproof.saga._journal.spent_keys import spent_keys_of
+lazy from sagaproof.saga._journal.sqlite import SqliteJournal
+lazy from sagaproof.saga._journal.state import Decided
+lazy from sagaproof.saga._tools.classify import Verdict
+lazy from sagaproof.saga._tools.result import Outcome, Result
+lazy from sagaproof.saga.aio import AsyncRuntime, AsyncSaga
+lazy from sagaproof.saga.decision import Choice, Decision, DecisionRefused
+lazy from sagaproof.saga.journal import (
+    Journal,
+    JournalError,
+    Leased,
+    Parked,
+    Record,
+    Superseded,
+    UnreadableJournal,
+)
+lazy from sagaproof.saga.runtime import Runtime, Saga
 
 __all__ = [
     "ABSENT",
@@ -102,18 +80,3 @@ __all__ = [
     "spent_keys_of",
     "tool",
 ]
-
-if not TYPE_CHECKING:  # a visible `__getattr__` would make type checkers accept any name
-
-    def __getattr__(name: str) -> Any:
-        for module, names in _DEFERRED.items():
-            if name in names:
-                globals()[name] = getattr(import_module(f"{__name__}.{module}"), name)
-                return globals()[name]
-        if name in {*_DEFERRED, "redaction"}:
-            return import_module(f"{__name__}.{name}")
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-
-
-def __dir__() -> list[str]:
-    return sorted({*globals(), *__all__})

@@ -54,7 +54,8 @@ def _turn(context: ToolContext[Any], request: Request) -> Turn:
     """Describe a turn by the input of its run and its model request."""
     earlier: list[Request] = []
     prompts: list[object] = []
-    for item in context.turn_input:
+    items: list[Any] = context.turn_input
+    for item in items:
         if not isinstance(item, Mapping):
             continue
         if item.get("role") == "user":

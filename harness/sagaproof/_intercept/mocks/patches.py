@@ -19,6 +19,7 @@ from sagaproof._intercept.mocks.origins import (
     static_attribute,
 )
 from sagaproof._sandbox.call_sites import is_foreign
+from sagaproof._sandbox.lazy_imports import resolved
 from sagaproof._sandbox.patching import Patches, require
 from sagaproof._sandbox.stdlib_patches import shield, without_switch
 from sagaproof._wire.normalize import is_mock
@@ -121,7 +122,7 @@ def _set_attribute(original: Callable[..., Any], patcher: Any, /, *args: Any, **
 
 def _record(holder: object, attribute: str, real: object) -> None:
     replacements[:] = [known for known in replacements if known.is_in_place]
-    holder = _behind_proxy(holder, attribute)
+    holder, real = _behind_proxy(holder, attribute), resolved(real)
     value = static_attribute(holder, attribute)
     shield(holder, attribute, real)
     real = without_switch(real)

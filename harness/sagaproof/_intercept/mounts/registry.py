@@ -1,9 +1,10 @@
 """The fakes that a test or a run has mounted."""
 
-# ruff: noqa: PLC0415  # respx and httpx are slow to import, and most tests mount nothing
 from collections.abc import Iterator, Sequence
 from types import ModuleType
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+lazy import respx
 
 from sagaproof._model.event import InvariantFailed
 from sagaproof._rest.fake import RestFake
@@ -15,10 +16,8 @@ from sagaproof._world.default_operations import LOOKUP
 from sagaproof._world.system import System, dialect_of
 from sagaproof._world.world import World
 from sagaproof.errors import UsageError, suggest
-
-if TYPE_CHECKING:
-    from sagaproof._intercept.mounts.exchange import Exchange
-    from sagaproof._intercept.mounts.routes import Mount
+lazy from sagaproof._intercept.mounts.exchange import Exchange
+lazy from sagaproof._intercept.mounts.routes import Mount
 
 OVERRIDE_GAP: Final = "overridden routes"
 
@@ -33,10 +32,6 @@ class Mounts:
 
     def add(self, router: object, fakes: Sequence[object], *, has_faults: bool) -> None:
         """Mount fakes, or by default all that speak HTTP. Raises `UsageError` before it changes anything."""
-        import respx
-
-        from sagaproof._intercept.mounts.routes import Mount
-
         if not isinstance(router, respx.Router):
             shown = f"the module {router.__name__}" if isinstance(router, ModuleType) else f"{router!r:.80}"
             raise UsageError(
@@ -103,8 +98,6 @@ class Mounts:
         """Return the exchange for a request, if the system that it has `found` is mounted."""
         if not isinstance(found, Found) or (mount := self._installed(found.system.name)) is None:
             return None
-        from sagaproof._intercept.mounts.exchange import Exchange
-
         return Exchange(mount, found, request)
 
     def overrides(self) -> Iterator[tuple[str, bool]]:

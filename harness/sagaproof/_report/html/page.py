@@ -4,9 +4,10 @@ import base64
 import hashlib
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from markupsafe import Markup
+lazy from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from sagaproof._checks.mistakes import SEVERITIES
 from sagaproof._report.check_docs import effect_of, explain_command
@@ -29,10 +30,6 @@ from sagaproof._report.text.undo_coverage import code_lines, ranges
 from sagaproof._report.timeline.faults import meaning_of
 from sagaproof._report.tool_table import TOOL_HEADINGS, tool_cells
 from sagaproof._sandbox.call_sites import with_slashes
-
-if TYPE_CHECKING:
-    from jinja2 import Environment
-
 
 _OPEN_MAX = 10
 
@@ -73,8 +70,6 @@ def as_html(report: Report) -> str:
 
 @cache
 def _environment() -> Environment:
-    from jinja2 import Environment, PackageLoader, StrictUndefined  # noqa: PLC0415  # slow, and rarely used
-
     found = Environment(
         loader=PackageLoader("sagaproof._report.html"),
         autoescape=True,

@@ -9,6 +9,7 @@ from sagaproof._search.parallel.batching import BatchExecutor, Pool
 from sagaproof._search.parallel.executor import LocalExecutor, PlanExecutor, Worker
 from sagaproof._search.settings import Settings, is_factory
 from sagaproof._search.subject import Subject
+lazy from sagaproof._search.parallel.fork_pool import ForkPool
 
 
 def executor_for(worker: Worker, evaluator: Evaluator, note: Callable[[str], None]) -> PlanExecutor:
@@ -28,8 +29,6 @@ def pool_for(
     worker: Worker, note: Callable[[str], None], local: LocalExecutor | None = None
 ) -> BatchExecutor:
     """Return a forking or cluster executor. It leaves small amounts of work to `local`, if that is given."""
-    from sagaproof._search.parallel.fork_pool import ForkPool  # noqa: PLC0415  # loads multiprocessing
-
     settings = worker.settings
     if settings.executor:
         return BatchExecutor(partial(_remote_pool, worker.subject, settings), local, note, remote=True)
