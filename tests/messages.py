@@ -98,7 +98,7 @@ def _portable(text, tmp_path):
     if tmp_path:
         text = text.replace(str(tmp_path), "<tmp_path>")
     text = text.replace(f"{TESTS.parent}/tests/", "").replace(f"{TESTS.parent}/harness/", "")
-    # The callers after "<" go too: comprehensions have a frame of their own only before Python 3.12.
+    # The callers after "<" go too.
     text = re.sub(r"(?:[\w./-]*/)?(\w+\.py):\d+(?: < \S+\.py:\d+)*", r"\1:<line>", text)
     return re.sub(r" at 0x[0-9a-f]+>", ">", text)
 

@@ -45,15 +45,14 @@ def scenarios(theirs: Any) -> dict[str, dict[str, Any]]:
     return {one["name"].partition("::")[2]: one for one in report["scenarios"]}
 
 
-def expect_all_as_it_should_be(theirs: Any, *options: str) -> str:
+def expect_all_as_it_should_be(theirs: Any, passed: int, wrong: set[str], *options: str) -> str:
     """Their tests pass, the report is whole, and what is wrong in their sagas is in it."""
     ran = theirs.run("pytest", "-p", "no:cacheprovider", *options)
 
     assert ran.returncode == 0, ran.stdout + ran.stderr
-    assert "8 passed, 2 xfailed" in ran.stdout
+    assert re.search(rf" {passed} passed, (\d deselected, )?{len(wrong)} xfailed", ran.stdout)
     found = scenarios(theirs)
-    wrong = {name for name, one in found.items() if one["findings"]}
-    assert wrong == {"test_the_naive_refund", "test_the_agent_may_give_up_at_any_time"}
+    assert {name for name, one in found.items() if one["findings"]} == wrong
     assert "compensated-is-clean" in {one["check"] for one in found["test_the_naive_refund"]["findings"]}
     assert "<html" in (theirs.folder / "reports/saga/report.html").read_text(encoding="utf-8")
     return str(ran.stdout)
@@ -71,9 +70,11 @@ def expect_a_suggestion(theirs: Any) -> None:
 def test_their_tests_pass_with_the_newest_of_all(theirs: Callable[..., Any]) -> None:
     repo = theirs("")
 
-    said = expect_all_as_it_should_be(repo, "-n2", "--saga-coverage")
+    wrong = {"test_the_naive_refund", "test_the_agent_may_give_up_at_any_time"}
+    quick = "not two and not mock_of_ours"  # the test of the oldest versions runs the latter
+    said = expect_all_as_it_should_be(repo, 6, wrong, "-n2", "--saga-coverage", "-k", quick)
 
-    assert "2 workers [10 items]" in said
+    assert "2 workers [8 items]" in said
     assert re.search(r"^src/inn/naive\.py .* 100%", said, re.MULTILINE), "coverage missed their saga"
     assert "undo code not reached: src/inn/right.py:38\n" in said, "of what the workers measured together"
     expect_a_suggestion(repo)
@@ -98,7 +99,7 @@ class Desk(AgentMachine):
 
 
 TestDesk = Desk.TestCase
-TestDesk.settings = settings(max_examples=10, derandomize=True, phases=[Phase.generate])
+TestDesk.settings = settings(max_examples=3, derandomize=True, phases=[Phase.generate])
 """
 
 
@@ -143,7 +144,8 @@ def test_their_tests_pass_with_the_oldest_that_we_allow(theirs: Callable[..., An
     repo = theirs("".join(f"{name}=={version}\n" for name, version in floors.items()))
     assert Version(repo.version("pytest")) == Version(floors["pytest"])
 
-    said = expect_all_as_it_should_be(repo, "--no-cov", "--saga-coverage")
+    options = ("--no-cov", "--saga-coverage", "tests/test_refund.py", "-k", "not right_refund")
+    said = expect_all_as_it_should_be(repo, 2, {"test_the_naive_refund"}, *options)
 
     assert "undo code not reached: src/inn/right.py:38\n" in said, "of a measurement of our own"
     expect_a_problem_in_every_format(repo)

@@ -101,7 +101,7 @@ def test_a_sleeping_job_does_not_wait_for_one_that_has_no_worker(
     clock = Clock()
     with ThreadPoolExecutor(2) as pool:
         pool.submit(int).result()
-        pool._idle_semaphore.release(5)  # CPython 3.11 overcounts idle workers, and then starts no new one
+        pool._idle_semaphore.release(5)  # a pool that overcounts idle workers starts no new one
         virtual.begin(clock, ignore)
         list(pool.map(time.sleep, [1, 2, 3]))
     assert clock.elapsed == 6
