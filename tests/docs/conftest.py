@@ -5,6 +5,8 @@ A block whose first line is `# NAME` is written to that file, or applied to it i
 output, `...` matches any text, or any lines if it stands alone, and `<n>` matches a count.
 """
 
+import json
+import os
 import re
 import runpy
 import shlex
@@ -14,15 +16,17 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
+from tests.verdict_snapshot import verdict_of
 
 REPO = Path(__file__).parents[2]
 INI = "[pytest]\nfilterwarnings = error\n"
 WIDTH = 100
+PLUGINS = Path(__file__).with_name("plugin")
 
 _BLOCK = re.compile(r"^```(?P<language>\w*)\n(?P<text>.*?)^```$", re.DOTALL | re.MULTILINE)
 _NAMED = re.compile(r"# (?P<name>[\w./]+\.\w+)\n")
 _ALONE = (
-    *("-p", "no:cacheprovider", "-p", "_sagaproof_pytest", "-p", "respx.plugin"),
+    *("-p", "no:cacheprovider", "-p", "_sagaproof_pytest", "-p", "respx.plugin", "-p", "copy_reports"),
     *("-W", "ignore:Module already imported:pytest.PytestAssertRewriteWarning"),
 )
 
@@ -55,10 +59,12 @@ class Walk:
     """Follow a page from top to bottom in a temporary project.
 
     `transcript` has each command that was run, followed by the lines with `<n>` as they were printed.
+    `reports` is the file in which the sessions leave a line for each explored test.
     """
 
-    def __init__(self, pytester: pytest.Pytester) -> None:
+    def __init__(self, pytester: pytest.Pytester, reports: Path) -> None:
         self.pytester = pytester
+        self.reports = reports
         self.transcript: list[str] = []
         self.is_isolated = False
         """Whether pytest runs in a subprocess, so that a machine leaves our Hypothesis state untouched."""
@@ -109,6 +115,11 @@ class Walk:
         result = run(*_ALONE, *args)
         return f"{result.stdout}\n{result.stderr}\n"
 
+    def verdicts(self) -> list[str]:
+        """Return the verdict on each test that was explored so far."""
+        reports = map(json.loads, self.reports.read_text(encoding="utf-8").splitlines())
+        return [f"{one['name']}: {verdict_of(one)}" for report in reports for one in report["scenarios"]]
+
     def check(self, shown: str, real: str, command: str = "") -> None:
         """Fail unless the real output contains the shown lines."""
         stripped = "\n".join(line.rstrip() for line in real.split("\n"))
@@ -138,14 +149,19 @@ def page() -> Callable[[str], Page]:
 
 
 @pytest.fixture
-def walk(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> Walk:
+def walk(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Walk:
     for name in ("CI", "BUILD_NUMBER", "PYTEST_ADDOPTS", "SAGAPROOF_CHECK"):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("COLUMNS", str(WIDTH))
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     # A file that is replaced within a second by one of the same length would be taken for the old one.
     monkeypatch.setattr(sys, "dont_write_bytecode", True)
-    return Walk(pytester)
+    monkeypatch.syspath_prepend(PLUGINS)
+    monkeypatch.setenv("PYTHONPATH", str(PLUGINS), prepend=os.pathsep)
+    reports = tmp_path / "reports.jsonl"
+    reports.touch()
+    monkeypatch.setenv("COPIED_REPORTS", str(reports))
+    return Walk(pytester, reports)
 
 
 @pytest.fixture(scope="session")

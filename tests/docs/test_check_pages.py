@@ -8,6 +8,7 @@ import pytest
 from tests.docs.explored import campaign_of
 from tests.messages import assert_any_message, assert_message, raises_message
 from tests.snapshot import FOLDER, require_kept
+from tests.verdict_snapshot import require_verdict
 
 import sagaproof
 from sagaproof import SagaproofError
@@ -62,6 +63,7 @@ def test_the_bug_of_a_page_is_found_by_its_check_and_told_in_the_words_that_are_
     bug, _ = page(f"{PAGES}/{slug}.md").of("python")
     campaign = campaign_in(bug.text)
     assert not campaign.errors
+    require_verdict(f"explain/{slug}/bug", campaign)
     part = build_scenario(Outcome(campaign), stable=True)
     shown = next(finding for finding in part.findings if finding.check == slug)
     require_kept(f"findings/{slug}", "\n".join(card(shown, problems=part.problems, width=80)))
@@ -74,6 +76,7 @@ def test_the_fix_of_a_page_is_clean_and_was_put_to_the_test(page: Callable[[str]
     assert campaign.status is Status.CLEAN, [*campaign.errors, *campaign.incomplete, *campaign.findings]
     assert slug in NEVER_HOLDS or campaign.checks[slug].held > 0
     assert campaign.runs > 1
+    require_verdict(f"explain/{slug}/fix", campaign)
 
 
 def test_the_manual_names_each_check(page: Callable[[str], Any]) -> None:

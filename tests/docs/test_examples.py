@@ -11,6 +11,7 @@ import pytest
 from tests.messages import assert_any_message
 from tests.rest.support import serving
 from tests.snapshot import require_kept
+from tests.verdict_snapshot import require_verdicts
 
 from sagaproof import rest, write
 
@@ -53,6 +54,7 @@ def test_transcripts_and_their_run_counts(page, walk, name):
     walk.take(page(f"docs/{name}.md"))
     assert walk.transcript
     require_kept(f"docs/{name}", "\n".join(walk.transcript))
+    require_verdicts(f"manual/{name}", walk.verdicts())
 
 
 @integration
@@ -62,6 +64,7 @@ def test_tutorial(page, walk, monkeypatch):
     walk.is_isolated = True
     walk.take(tutorial)
     require_kept("docs/tutorial", "\n".join(walk.transcript))
+    require_verdicts("manual/tutorial", walk.verdicts())
 
     folder = walk.pytester.path
     kept = (folder / "test_regressions.py").read_text(encoding="utf-8")
@@ -83,6 +86,7 @@ def test_the_refund_that_passes(page, walk):
     shutil.copy(REFUND, walk.pytester.path)
     walk.check("1 explored test: 1 clean; <n> runs, 0 problems", walk.pytest())
     require_kept("docs/examples/refund", "\n".join(walk.transcript))
+    require_verdicts("manual/examples/refund", walk.verdicts())
 
 
 @integration
@@ -91,6 +95,15 @@ def test_readme(page, walk):
     walk.take(page("README.md"))
     assert len(walk.transcript) == len(page("README.md").of("console")) == 3
     assert 'class="grid"' in (walk.pytester.path / "report/report.html").read_text(encoding="utf-8")
+    require_verdicts("readme", walk.verdicts())
+
+
+@integration
+def test_the_agent_guide(page, walk):
+    walk.take(page("docs/guides/agents.md"))
+    walk.is_isolated = True
+    walk.pytest("test_support_agent.py")
+    require_verdicts("manual/guides/agents", walk.verdicts())
 
 
 def test_every_python_block_of_a_guide_is_a_file(page):
@@ -111,11 +124,13 @@ def test_the_server_of_the_rest_guide(page, walk):
     for block in page("docs/guides/rest.md").of("python"):
         if block.name:
             walk.write(block)
-    output = walk.pytester.runpytest_subprocess("test_desk_server.py", "-p", "_sagaproof_pytest").stdout
+    walk.is_isolated = True
+    output = walk.pytest("test_desk_server.py")
     (shown,) = page("docs/guides/rest.md").of("console")
     table = [line for line in shown.text.splitlines() if line.startswith("  ")]
     assert len(table) == 2
-    assert set(table) <= set(output.lines)
+    assert set(table) <= set(output.splitlines())
+    require_verdicts("manual/guides/rest", walk.verdicts())
 
 
 def test_the_fragments_of_the_rest_guide(page, tmp_path, monkeypatch):
@@ -136,6 +151,7 @@ def test_custom_checks(page, walk):
     for name in ("test_invariant.py", "test_check.py"):
         walk.write(last_version(page("docs/guides/extending.md"), name))
     assert_any_message(walk.pytest("-q").splitlines(), "2 clean", varying=r"\d+(?= runs)")
+    require_verdicts("manual/guides/extending/checks", walk.verdicts())
 
 
 def test_pyproject(page, walk):
@@ -151,6 +167,7 @@ def test_machine_and_recorded_run(page, walk):
     assert re.search(r"1 explored test: .*\d+ runs, [1-9]\d* problems?", walk.pytest("-q", "test_around.py"))
     walk.is_isolated = True
     assert "state.within_budget()" in walk.pytest("test_budget.py")
+    require_verdicts("manual/reference/machine", walk.verdicts())
 
 
 def test_runtime_deployment(page, walk, monkeypatch):

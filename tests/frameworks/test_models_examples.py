@@ -9,6 +9,7 @@ from types import ModuleType
 import pytest
 from hypothesis import settings
 from tests.frameworks.example_agents import EXAMPLES, FRAMEWORKS, behind_adapter, naive
+from tests.verdict_snapshot import require_verdict
 
 from sagaproof import AfterRestart, Answer, Script, ToolCall, agents, explore
 from sagaproof._api.campaigns import campaign_of_call
@@ -59,6 +60,7 @@ def test_naive_agent_fails_in_its_own_code(framework):
     sites = [call.arrivals[0].called.site for call in campaign.baseline.calls]
     assert len(sites) == 5
     assert all("docs/examples/frameworks" in site for site in sites)
+    require_verdict(f"manual/examples/{framework}_naive", campaign)
 
 
 @pytest.mark.parametrize("framework", FRAMEWORKS)
@@ -70,6 +72,8 @@ def test_agent_behind_the_adapter_passes(framework, families):
 
     require_clean(campaign)
     assert {"crash-before", "crash-after"} <= {fault for _, fault in campaign.cells}
+    if families:
+        require_verdict(f"manual/examples/{framework}_saga", campaign)
 
 
 @pytest.mark.parametrize("framework", FRAMEWORKS)
@@ -194,4 +198,6 @@ def test_the_plain_loop_that_explain_prints_passes():
     exec(re.search(r"(?s)```python\n(.*?)```", explanation_page("no-rollback"))[1], module)
     agent = agents.model_api(lambda prompt, world: module["handle"](prompt, world.journal))
     calls = tuple(ToolCall("issue_credit", {"customer": "cus_7", "amount": amount}) for amount in (1, 2))
-    require_clean(campaign_of(agent, [Script("two credits", calls)], faults=1, level="basic"))
+    campaign = campaign_of(agent, [Script("two credits", calls)], faults=1, level="basic")
+    require_clean(campaign)
+    require_verdict("manual/no-rollback", campaign)

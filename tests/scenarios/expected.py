@@ -6,6 +6,8 @@ from dataclasses import replace
 from functools import cache
 from typing import Final
 
+from tests.verdict_snapshot import require_verdict
+
 from sagaproof import Scenario
 from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario
@@ -75,6 +77,7 @@ def require_expected_of_single_faults(name: str) -> None:
     assert sorted((finding.check, str(finding.plan)) for finding in campaign.findings) == sorted(expected)
     assert compare(campaign.findings, known.expected).surplus == ()
     assert (campaign.errors, campaign.incomplete) == ([], [])
+    require_verdict(f"scenario/{name}/single faults", campaign)
     assert [level.complete for level in campaign.levels[:2]] == [True, True]
 
 

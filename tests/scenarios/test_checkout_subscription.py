@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 from tests.campaigns import found, problems
 from tests.scenarios.expected import campaign_of, require_expected
+from tests.verdict_snapshot import require_verdict
 
 from sagaproof._api.options import Options, merge_settings
 from sagaproof._api.registry import scenario
@@ -85,6 +86,7 @@ def test_the_naive_shop_has_its_expected_findings():
     campaign = campaign_of(NAIVE)
 
     require_expected(scenario(NAIVE), campaign)
+    require_verdict(f"scenario/{NAIVE}", campaign)
     assert problems(campaign) >= {"early-event", "mishandled-redelivery", "late-event"}
 
 
@@ -92,6 +94,7 @@ def test_the_synced_shop_is_clean_at_level_standard():
     campaign = campaign_of(SYNCED)
 
     require_expected(scenario(SYNCED), campaign)
+    require_verdict(f"scenario/{SYNCED}", campaign)
     assert (campaign.status, campaign.settings.level) == ("clean", "standard")
     assert {fault for _, fault in campaign.cells} >= {*DAMAGE, "event-lost", "commit-lost", "outage"}
 

@@ -6,6 +6,7 @@ import sys
 import pytest
 from tests.messages import assert_any_message
 from tests.scenarios.expected import campaign_of, require_expected
+from tests.verdict_snapshot import require_verdict
 
 from sagaproof._api.registry import scenario
 
@@ -23,6 +24,7 @@ def test_it_passes_standard_with_a_worker_crash_at_each_write():
     known, campaign = scenario("credit-temporal"), campaign_of("credit-temporal")
     assert known.settings.level == "standard"
     require_expected(known, campaign, faults=1)
+    require_verdict("scenario/credit-temporal", campaign)
     crashed = {where.operation for where, fault in campaign.cells if fault.startswith("crash")}
     assert crashed >= {"billing.issue_credit", "crm.set_ticket_status", "mail.send"}
 

@@ -3,6 +3,7 @@
 import pytest
 from tests.messages import assert_message
 from tests.scenarios.expected import campaign_of, require_expected
+from tests.verdict_snapshot import require_verdict
 
 from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario
@@ -18,6 +19,7 @@ clock = pytest.importorskip("sagaproof._drivers.engines.dbos.clock")
 @pytest.mark.parametrize("name", ["order-dbos", "order-dbos-keyless", "order-dbos-naive"])
 def test_a_variant_has_the_findings_that_it_is_known_to_have(name: str) -> None:
     require_expected(scenario(name), campaign_of(name), faults=1)
+    require_verdict(f"scenario/{name}", campaign_of(name))
 
 
 @pytest.mark.integration

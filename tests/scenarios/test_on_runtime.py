@@ -10,6 +10,7 @@ from tests.scenarios.expected import (
     require_expected,
     require_expected_of_single_faults,
 )
+from tests.verdict_snapshot import require_verdict
 
 from sagaproof import Scenario
 from sagaproof._api.registry import scenarios
@@ -46,6 +47,8 @@ def test_single_faults_find_nothing(name: str) -> None:
     campaign = campaign_of(name)
     assert (campaign.findings, campaign.errors, campaign.incomplete) == ([], [], [])
     assert [level.complete for level in campaign.levels[:2]] == [True, True]
+    if name == "order-runtime":
+        require_verdict("scenario/order-runtime/single faults", campaign)
 
 
 def test_single_faults_find_nothing_after_the_pivot() -> None:

@@ -3,6 +3,7 @@
 import pytest
 from tests.campaigns import problems
 from tests.scenarios.expected import campaign_of, require_expected
+from tests.verdict_snapshot import require_verdict
 
 from sagaproof._api.registry import scenario
 
@@ -13,6 +14,7 @@ def test_the_naive_form_charges_twice_and_refunds_after_the_receipt():
     campaign = campaign_of("order-vendors-naive")
 
     require_expected(scenario("order-vendors-naive"), campaign)
+    require_verdict("scenario/order-vendors-naive", campaign)
     assert problems(campaign) == {
         "duplicate-write",
         "unknown-outcome",
@@ -25,6 +27,7 @@ def test_the_form_on_the_runtime_is_clean_at_level_standard():
     campaign = campaign_of("order-vendors-runtime")
 
     require_expected(scenario("order-vendors-runtime"), campaign)
+    require_verdict("scenario/order-vendors-runtime", campaign)
     assert (campaign.status, campaign.settings.level) == ("clean", "standard")
     assert {(where.operation, fault) for where, fault in campaign.cells} >= {
         *(("crm.update_deal", "late-end"), ("billing.charge", "500-applied"), ("mail.send", "crash-after")),

@@ -5,6 +5,7 @@ from dataclasses import replace
 from functools import cache
 
 import pytest
+from tests.verdict_snapshot import require_verdict
 
 from sagaproof._api.registry import Planted, planted
 from sagaproof._api.subjects import subject_of_scenario
@@ -149,6 +150,7 @@ def test_a_bug_is_found_and_named_on_a_short_card(name: str) -> None:
     campaign = explored_once(name)
     problems = build_scenario(Outcome(campaign)).problems
 
+    require_verdict(f"planted/{name}", campaign)
     if name not in PAIRS:
         trial = trial_of(BUNDLED[name], campaign)
         assert (trial.fate, trial.k) == (TrialStatus.KILLED, 0 if name in WITHOUT_A_FAULT else 1)
@@ -266,3 +268,5 @@ def test_a_control_has_no_finding_at_a_lower_level(name, level):
     campaign = explore(subject_of_scenario(scenario), Settings(level=level))
     assert [(finding.check, str(finding.plan)) for finding in campaign.findings] == []
     assert campaign.status == "clean"
+    if level == "basic":
+        require_verdict(f"planted/{name}", campaign)
