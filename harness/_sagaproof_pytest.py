@@ -185,7 +185,7 @@ def _read_pyproject(project: Path) -> str:
     """Read pyproject.toml leniently, without importing sagaproof."""
     with project.open("rb") as file:
         data = file.read(_SETTINGS_BYTES_MAX)
-    return data.decode("utf-16" if data.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig", "replace")
+    return data.decode("utf-8-sig", "replace")
 
 
 def _is_xdist_controller(config: pytest.Config) -> bool:

@@ -21,7 +21,7 @@ from sagaproof._report.build.finding import finding_part
 from sagaproof._report.formatting import PathShortener
 from sagaproof._report.json_file import as_json
 from sagaproof._report.schema import Report
-from sagaproof._scaffold.settings import add_sagaproof_table, read_config
+from sagaproof._scaffold.settings import add_pythonpath, add_sagaproof_table, read_config
 from sagaproof._search.expected_findings import compare
 from sagaproof.errors import PlanError, UsageError
 from sagaproof.machine import recorded
@@ -88,11 +88,19 @@ FILES = {
 
 
 @pytest.mark.parametrize("kind", FILES)
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be", "utf-32-le"])
-def test_a_byte_order_mark_and_crlf_change_nothing(tmp_path, kind, encoding):
+def test_a_byte_order_mark_and_crlf_change_nothing(tmp_path, kind):
     name, text, read, result = FILES[kind]
-    (tmp_path / name).write_bytes(("\ufeff" + text.replace("\n", "\r\n")).encode(encoding))
+    (tmp_path / name).write_bytes(("\ufeff" + text.replace("\n", "\r\n")).encode())
     assert read(tmp_path / name) == result
+
+
+@pytest.mark.parametrize("kind", FILES)
+def test_utf_16_is_refused_with_the_cause(tmp_path, capsys, kind):
+    name, text, read, _ = FILES[kind]
+    (tmp_path / name).write_text(text, encoding="utf-16")
+    with pytest.raises(UsageError) as caught:
+        read(tmp_path / name)
+    assert "save it as UTF-8" in f"{caught.value}{capsys.readouterr().err}"
 
 
 @pytest.mark.parametrize("kind", FILES)
@@ -125,6 +133,46 @@ def test_the_limit_of_nesting_is_exact(parse, text):
     assert parse(text(DEPTH_MAX))
     with raises_message(ValueError, "100"):
         parse(text(DEPTH_MAX + 1))
+
+
+def test_a_very_long_key_is_refused():
+    with pytest.raises(ValueError, match="nested"):
+        parse_toml("a." * 1_000_000 + "a = 1")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "",
+        "# only a comment",
+        "tool.ruff.fix = true\n[project]\nname = 'x'\n",
+        "[tool]\nruff.fix = true\n",
+        "[tool.ruff] # ours\r\nfix = true\r\n\r\n[project]\r\n\r\n[tool.mypy]\r\nstrict = true",
+        "[tool.ruff]\n[[tool.mypy.overrides]]\nmodule = 'a'\n",
+    ],
+)
+def test_init_adds_its_table_to_any_layout_and_changes_no_other_setting(tmp_path, text):
+    changed = add_sagaproof_table(tmp_path / "pyproject.toml", text)
+    expected = parse_toml(text)
+    expected.setdefault("tool", {})["sagaproof"] = {"faults": 2}
+    assert parse_toml(changed) == expected
+    assert changed.startswith(text.rstrip())
+    assert changed.count("\r\n") == (changed.count("\n") if "\r" in text else 0)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "[tool.pytest.ini_options]\nx = 1\n[project]\n[tool.mypy]\n",
+        "[tool.mypy]\n[project]\n[tool.pytest]\nini_options.x = 1\n",
+        "[tool.pytest]\nini_options = { x = 1 }\n",
+    ],
+)
+def test_init_adds_pythonpath_to_any_layout(tmp_path, text):
+    (changed,) = add_pythonpath(tmp_path, text, 'it"s').values()
+    expected = parse_toml(text)
+    expected["tool"]["pytest"]["ini_options"]["pythonpath"] = ['it"s']
+    assert parse_toml(changed) == expected
 
 
 def test_brackets_in_strings_and_comments_are_not_nesting():
@@ -208,12 +256,17 @@ def test_rewriting_a_baseline_keeps_its_comments(tmp_path, newline, keep, left):
     path = tmp_path / "known.toml"
     path.write_text(HEAD + FIRST + KEPT + GONE + TAIL, newline=newline)
     write_known(path, Report(), [one for one in read_known(path) if one.check in keep], DAY, path)
-    assert path.read_bytes().decode() == left.replace("\n", newline)
+    assert path.read_bytes().decode() == left.replace("[[ known ]]", "[[known]]").replace("\n", newline)
 
 
 def test_rewriting_an_inline_array_keeps_entries_and_comments(tmp_path):
     path = tmp_path / "known.toml"
     path.write_text('# Ours.\nknown = [\n {check = "a", reason = "#7", expires = 2099-01-01}, # soon\n]\n')
+    before = path.read_text()
     write_known(path, Report(), read_known(path), DAY, path)
-    assert read_known(path) == [Known("a", "#7", DAY)]
-    assert path.read_text().startswith("# Ours.\n# soon\n")
+    assert path.read_text() == before
+
+    other = Known("b", "r", DAY)
+    write_known(path, Report(), [other], DAY, path)
+    assert read_known(path) == [other]
+    assert path.read_text().startswith("# Ours.\n")

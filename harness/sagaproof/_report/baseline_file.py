@@ -1,6 +1,5 @@
 """Read and write a baseline as TOML, keeping its comments."""
 
-import json
 import re
 from collections.abc import Iterator, Sequence
 from datetime import date
@@ -8,8 +7,10 @@ from pathlib import Path
 from typing import Any, Final, Literal
 
 from pydantic import Field, ValidationError
+lazy import tomlkit
+lazy from tomlkit.items import AoT, Array
 
-from sagaproof._input import parse_toml, read_text, reason, toml_tokens
+from sagaproof._input import parse_toml, read_text, reason
 from sagaproof._report.baseline import Known
 from sagaproof._report.files import write_atomically
 from sagaproof._report.formatting import one_line
@@ -21,7 +22,7 @@ from sagaproof.errors import UsageError, suggest
 _HEAD: Final = """\
 # Known problems that do not fail the tests. Each needs a reason, and is accepted until it expires.
 """
-_HEADER: Final = re.compile(r"""[ \t]*\[\[\s*["']?known["']?\s*\]\]""")
+_LAST_COMMENT: Final = re.compile(r"(?m)(^[ \t]*#.*\n)+\Z")
 
 
 class _Entry(TrimmedModel):
@@ -106,37 +107,53 @@ def write_known(
     reason; a comment above it describes the problem and its plan.
     """
     old, entries = ("", []) if source is None else _read(source)
-    text, written = _pruned(old.replace("\r\n", "\n"), entries, before)
+    document = tomlkit.parse(old.replace("\r\n", "\n"))
+    is_kept = [one in before for one in entries]
     new = list(_new(report, expires))
-    texts = [text.rstrip() + "\n" if text.strip() else _HEAD]
-    texts += [_text(one) for one in before if one not in written]
-    texts += [f"# {about}\n{_text(one)}" for one, about in new]
-    write_atomically({path: "\n".join(texts).replace("\n", "\r\n" if "\r\n" in old else "\n")})
+    added = [*((one, "") for one in before if one not in entries), *new]
+    edit = _edit_inline_array if isinstance(document.get("known"), Array) else _edit_tables
+    text = edit(document, is_kept, added)
+    write_atomically({path: text.replace("\n", "\r\n" if "\r\n" in old else "\n")})
     return len(new)
 
 
-def _pruned(text: str, entries: list[Known], keep: Sequence[Known]) -> tuple[str, list[Known]]:
-    """Remove the obsolete entries, each with the comment directly above it, and return the remaining text.
+def _edit_inline_array(document: Any, is_kept: list[bool], added: list[tuple[Known, str]]) -> str:
+    """Return the new text of a baseline of the form `known = [{...}]`."""
+    array = document["known"]
+    for at in reversed(range(len(array))):
+        if not is_kept[at]:
+            del array[at]
+    for entry, about in added:
+        table = tomlkit.inline_table()
+        table.update(_values(entry))
+        array.add_line(table, comment=about)
+    if added:
+        array.add_line(indent="")  # or the closing bracket would be part of the comment
+    return str(document.as_string())
 
+
+def _edit_tables(document: Any, is_kept: list[bool], added: list[tuple[Known, str]]) -> str:
+    """Return the new text of a baseline of the form `[[known]]`.
+
+    An obsolete entry goes with the comment directly above it, which tomlkit counts to the entry before.
     A comment at the top of the file, or one followed by a blank line, belongs to no entry.
     """
-    ends = [token.end() for token in toml_tokens(text) if token[0] == "\n"]  # not those inside strings
-    lines = [text[start:end] for start, end in zip([0, *ends], [*ends, len(text)], strict=True)]
-    headers = [at for at, line in enumerate(lines) if _HEADER.match(line)]
-    if not headers:  # an inline array cannot be extended by [[known]]
-        return "".join(f"{token[0]}\n" for token in toml_tokens(text) if token[0].startswith("#")), []
-    dropped: set[int] = set()
-    for entry, start, end in zip(entries, headers, [*headers[1:], len(lines)], strict=True):
-        if entry not in keep:
-            last = max(at for at in range(start, end) if lines[at].strip()[:1] not in {"", "#"})
-            above = start
-            while above and lines[above - 1].lstrip().startswith("#"):
-                above -= 1
-            first = above or start
-            is_spaced = first == above and last + 1 < end and not lines[last + 1].strip()
-            dropped.update(range(first, last + 1 + is_spaced))
-    left = (line for at, line in enumerate(lines) if at not in dropped)
-    return "".join(left), [entry for entry in entries if entry in keep]
+    text, above = "", "".join(item.as_string() for key, item in document.body if key is None)
+    for at, table in enumerate(document.get("known", ())):
+        below = ""
+        while table.value.body[-1][0] is None:
+            below = table.value.body.pop()[1].as_string() + below
+        if is_kept[at]:
+            text += above + tomlkit.dumps({"known": AoT([table], parsed=True)})
+            above = below
+        elif (comment := _LAST_COMMENT.search(above)) and (at or comment.start()):
+            above = above[: comment.start()] + below.removeprefix("\n")
+        else:
+            above += below if comment else below.removeprefix("\n")
+    texts = [(text + above).rstrip() + "\n" if (text + above).strip() else _HEAD]
+    for entry, about in added:
+        texts.append((about and f"# {about}\n") + tomlkit.dumps({"known": [_values(entry)]}))
+    return "\n".join(texts)
 
 
 def _new(report: Report, expires: date) -> Iterator[tuple[Known, str]]:
@@ -150,12 +167,7 @@ def _new(report: Report, expires: date) -> Iterator[tuple[Known, str]]:
             yield entry, one_line(f"{one.plan or 'no fault'}: {one.example.says}")
 
 
-def _text(known: Known) -> str:
+def _values(known: Known) -> dict[str, Any]:
     values: dict[str, Any] = dict.fromkeys(("scenario", "problem", "operations")) | known._asdict()
     values["check"] = known.check or None
-    lines = ["[[known]]"]
-    for name, value in values.items():
-        if value is not None:
-            shown = value.isoformat() if isinstance(value, date) else json.dumps(value, ensure_ascii=False)
-            lines.append(f"{name} = {shown}")
-    return "\n".join(lines).replace("\x7f", "\\u007f") + "\n"
+    return {name: value for name, value in values.items() if value is not None}

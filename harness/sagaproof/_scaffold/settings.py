@@ -5,6 +5,9 @@ import re
 from pathlib import Path
 from typing import Any, Final
 
+import tomlkit
+from tomlkit.exceptions import TOMLKitError
+
 from sagaproof._input import parse_toml, read_text
 from sagaproof.errors import UsageError
 
@@ -35,13 +38,8 @@ def add_sagaproof_table(path: Path, text: str) -> str:
     """Return the text of pyproject.toml with a `[tool.sagaproof]` table, unchanged if it has one."""
     if _section(path, text, "tool.sagaproof") is not None:
         return text
-    text = _append(text, "[tool.sagaproof]", "faults = 2 # maximum number of faults in one run")
-    if not _is_toml(text):
-        raise UsageError(
-            f"nothing can be added to {path}: `tool` is not a regular table",
-            advice="Write it with headers such as [tool.sagaproof].",
-        )
-    return text
+    faults = tomlkit.item(2).comment("maximum number of faults in one run")
+    return _with_toml_key(path, text, "tool.sagaproof", "faults", faults)
 
 
 def add_pythonpath(project: Path, pyproject: str, root: str) -> dict[Path, str]:
@@ -57,17 +55,33 @@ def add_pythonpath(project: Path, pyproject: str, root: str) -> dict[Path, str]:
             break
     else:
         path, header, text, section = project / "pyproject.toml", "tool.pytest.ini_options", pyproject, None
-    is_toml = path.suffix == ".toml"
-    line = f'pythonpath = ["{root}"]' if is_toml else f"pythonpath = {root}"
-    if section is None:
-        changed = _append(text, f"[{header}]", line)
-    elif "pythonpath" in section:
+    if section is not None and "pythonpath" in section:
         return {}
-    else:
-        # An indented key would become a continuation of the new value in an INI file.
-        pattern = rf"(?m)^[ \t]*\[{re.escape(header)}\][^\r\n]*(?=\s*?^([ \t]*)\S|)"
-        changed = re.sub(pattern, lambda m: f"{m[0]}{_newline(text)}{m[1] or ''}{line}", text, count=1)
-    return {path: changed} if changed != text and (not is_toml or _is_toml(changed)) else {}
+    if path.suffix == ".toml":
+        return {path: _with_toml_key(path, text, header, "pythonpath", [root])}
+    line = f"pythonpath = {root}"
+    if section is None:
+        return {path: _append(text, f"[{header}]", line)}
+    # An indented key would become a continuation of the new value.
+    pattern = rf"(?m)^[ \t]*\[{re.escape(header)}\][^\r\n]*(?=\s*?^([ \t]*)\S|)"
+    return {path: re.sub(pattern, lambda m: f"{m[0]}{_newline(text)}{m[1] or ''}{line}", text, count=1)}
+
+
+def _with_toml_key(path: Path, text: str, header: str, key: str, value: object) -> str:
+    """Set a key in a table. A new table goes last, where it parts no comment from the table below it."""
+    whole = text if _section(path, text, header) is not None else _append(text, f"[{header}]")
+    try:
+        document = tomlkit.parse(whole.replace("\r\n", "\n"))
+    except TOMLKitError as error:
+        raise UsageError(
+            f"nothing can be added to {path}: `tool` is not a regular table",
+            advice="Write it with headers such as [tool.sagaproof].",
+        ) from error
+    table: Any = document
+    for name in header.split("."):
+        table = table[name]
+    table[key] = value
+    return document.as_string().replace("\n", _newline(text))
 
 
 def _section(path: Path, text: str, header: str) -> dict[str, Any] | None:
@@ -91,11 +105,3 @@ def _append(text: str, *lines: str) -> str:
 
 def _newline(text: str) -> str:
     return "\r\n" if "\r\n" in text else "\n"
-
-
-def _is_toml(text: str) -> bool:
-    try:
-        parse_toml(text)
-    except ValueError:
-        return False
-    return True

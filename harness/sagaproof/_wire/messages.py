@@ -2,7 +2,9 @@
 
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
+from email.parser import BytesParser
 from enum import Enum
 from http import HTTPStatus
 from typing import Any, Final, NamedTuple
@@ -30,6 +32,10 @@ _DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 _SAFE_METHODS: Final = frozenset({"GET", "HEAD", "OPTIONS", "TRACE", "QUERY"})
 _AWS_READS: Final = ("Get", "List", "Describe", "Head", "Query", "Scan", "BatchGet", "TransactGet", "Search")
 _FRAMING: Final = frozenset({"content-length", "transfer-encoding", "connection"})
+_FORM: Final = "application/x-www-form-urlencoded"
+_MULTIPART: Final = "multipart/form-data"
+_DEFAULT_TYPES: Final = frozenset({"", "text/plain", "text/html", "application/octet-stream"})
+"""The types that libraries give a body if the caller names none, as in `responses.post(body='{"id": 7}')`."""
 
 
 class Target(NamedTuple):
@@ -140,13 +146,11 @@ class Response:
             return ""
 
     def decoded(self) -> Any:
-        """Return `value`, else the body as JSON, else as text; None if it is empty."""
+        """Return `value`, else the data in the body, else its text; None if it is empty."""
         if self.value is not None or not self.body:
             return self.value
-        try:
-            return json.loads(self.body)
-        except ValueError, RecursionError:
-            return self.body.decode("utf-8", "replace")
+        data = _decode_body(self.headers, self.body)
+        return data.decode("utf-8", "replace") if isinstance(data, bytes) else data
 
 
 @dataclass(frozen=True, slots=True)
@@ -205,7 +209,7 @@ class Request(NamedTuple):
     @property
     def is_multipart(self) -> bool:
         """Whether the body is a multipart form."""
-        return (header(self.headers, "content-type") or "").startswith("multipart/form-data")
+        return _media_type(self.headers) == _MULTIPART
 
     def credentials(self) -> tuple[str, ...]:
         """Return the paths of the arguments that are credentials by their place, such as `key` in a URL."""
@@ -222,14 +226,7 @@ class Request(NamedTuple):
         found = _form(self.query)
         if not self.body:
             return found
-        try:
-            body = json.loads(self.body)
-        except ValueError, RecursionError:
-            kind, body = header(self.headers, "content-type") or "", self.body
-            if "x-www-form-urlencoded" in kind:
-                body = _form(self.body.decode("utf-8", "replace"))
-            elif self.is_multipart:
-                body = _multipart_form(kind, self.body) or body
+        body = _decode_body(self.headers, self.body)
         return found | (body if isinstance(body, dict) else {"body": body})
 
 
@@ -239,10 +236,25 @@ def header(headers: Headers, name: str) -> str | None:
     return next((value for given, value in headers if given.lower() == name), None)
 
 
+def _media_type(headers: Headers) -> str:
+    return (header(headers, "content-type") or "").partition(";")[0].strip().lower()
+
+
+def _decode_body(headers: Headers, body: bytes) -> Any:
+    """Return the fields of a form or the value of JSON, by the content type. Any other body stays bytes."""
+    media_type = _media_type(headers)
+    if media_type == _FORM:
+        return _form(body.decode("utf-8", "replace"))
+    if media_type == _MULTIPART:
+        return _multipart_form(header(headers, "content-type") or "", body) or body
+    if "json" in media_type or media_type in _DEFAULT_TYPES:
+        with suppress(ValueError, RecursionError):
+            return json.loads(body)
+    return body
+
+
 def _multipart_form(content_type: str, body: bytes) -> dict[str, Any]:
     """Return the fields of a form. Its random boundary would make all such requests look alike."""
-    from email.parser import BytesParser  # noqa: PLC0415  # slow to import
-
     form = BytesParser().parsebytes(f"content-type: {content_type}\r\n\r\n".encode() + body)
     values: dict[str, list[Any]] = {}
     for part in form.walk():
