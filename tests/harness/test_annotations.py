@@ -1,6 +1,8 @@
 """A user's annotations may name types that exist only for type checkers."""
 
 import asyncio
+import importlib
+import inspect
 from contextlib import suppress
 from typing import TYPE_CHECKING, Annotated
 from unittest import mock
@@ -157,3 +159,19 @@ def test_the_annotation_of_an_attribute_tells_how_a_mocked_wrapper_fails():
     with suppress(CampaignFailed):
         test()
     assert requests.HTTPError in seen
+
+
+@pytest.mark.parametrize("package", ["sagaproof", "sagaproof.saga", "sagaproof.machine", "sagaproof.testing"])
+def test_our_public_signatures_can_be_inspected(package):
+    module = importlib.import_module(package)
+    public = [getattr(module, name) for name in module.__all__]
+    methods = [one for owner in public if inspect.isclass(owner) for one in vars(owner).values()]
+    functions = list(filter(inspect.isfunction, [*public, *methods]))
+    undefined = []
+    for function in functions:
+        try:
+            inspect.signature(function)
+        except NameError as error:
+            undefined.append(f"{function.__module__}.{function.__qualname__}: {error.name}")
+    assert functions
+    assert undefined == []

@@ -1,5 +1,7 @@
 """The `world` object that a test receives. One instance serves all runs of a campaign."""
 
+from __future__ import annotations  # or `inspect.signature` fails on the names for type checkers
+
 import tempfile
 import zlib
 from collections.abc import Callable, Mapping

@@ -1,5 +1,7 @@
 """Declare tools: their effect class, retry policy, undo and other hooks."""
 
+from __future__ import annotations  # or `inspect.signature` fails on the names for type checkers
+
 import inspect
 from annotationlib import Format
 from collections.abc import Callable, Mapping
