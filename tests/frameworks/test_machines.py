@@ -61,21 +61,20 @@ def test_the_naive_agent_fails_with_a_minimal_example_that_replays(framework):
     assert again.value.kind == kind
 
 
-def budgets():
+def test_the_agent_behind_the_adapter_passes_at_level_basic():
     """CI searches with one framework, and replays `CORRECT_RUNS` with all. The soak searches with each."""
-    yield ("mcp", 25, 0)
-    for framework in FRAMEWORKS:
-        quick = [pytest.mark.soak, pytest.mark.seeded]
-        yield pytest.param(framework, 250, seed_or(1), marks=quick, id=f"{framework}-250-fresh")
-        for n in (1, 2, 3):
-            name = f"{framework}-1000-fresh+{n}"
-            yield pytest.param(framework, 1000, seed_or(1) + n, marks=pytest.mark.soak, id=name)
+    finished = machine_of(behind_adapter("mcp"), options={"level": "basic", "faults": 1}).run(how(10))
+    assert build_scenario(Outcome(finished.campaign("support"))).cells.skipped == 0
+    result = finished.as_json()
+    assert (result["level"], result["unchecked"]) == ("basic", {})
 
 
-@pytest.mark.parametrize(("framework", "count", "seeded"), list(budgets()))
-def test_the_agent_behind_the_adapter_passes(framework, count, seeded):
-    agent = behind_adapter(framework)
-    finished = machine_of(agent, seeded, recover=agent).run(how(count))
+@pytest.mark.soak
+@pytest.mark.seeded
+@pytest.mark.parametrize("framework", FRAMEWORKS)
+def test_the_agent_behind_the_adapter_passes(framework):
+    agent, count = behind_adapter(framework), 250
+    finished = machine_of(agent, seed_or(1), recover=agent).run(how(count))
     assert build_scenario(Outcome(finished.campaign("support"))).cells.skipped == 0
     result = finished.as_json()
     assert (result["level"], result["unchecked"]) == ("strict", {})

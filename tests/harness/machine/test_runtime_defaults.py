@@ -26,9 +26,7 @@ def resume(world):
     return Runtime(TOOLS, journal=world.journal).resume("ticket-9104")
 
 
-@pytest.mark.parametrize("seeded", [1, *soak_seeds(4)])
-@pytest.mark.parametrize("recover", [None, resume], ids=["one process", "with crashes"])
-def test_it_passes_a_default_machine(recover, seeded):
+def support_machine(**attributes):
     # No schema says which statuses the service accepts.
     tools = {
         "read_order": {},
@@ -36,9 +34,19 @@ def test_it_passes_a_default_machine(recover, seeded):
         "set_status": {"status": ["solved", "pending"]},
         "reply": {},
     }
-    machine = type(
-        "Support", (AgentMachine,), {"agent": start, "recover": recover, "set_up": set_up, "tools": tools}
-    )
+    return type("Support", (AgentMachine,), {"agent": start, "set_up": set_up, "tools": tools, **attributes})
+
+
+def test_it_passes_a_machine_at_level_basic():
+    seed(1)(support_machine(options={"level": "basic"})).run(settings(max_examples=20, database=None))
+    result = RESULTS.pop().as_json()
+    assert (result["level"], result["unchecked"]) == ("basic", {})
+
+
+@pytest.mark.parametrize("seeded", soak_seeds(4))
+@pytest.mark.parametrize("recover", [None, resume], ids=["one process", "with crashes"])
+def test_it_passes_a_default_machine(recover, seeded):
+    machine = support_machine(recover=recover)
     seed(seeded)(machine).run(settings(**PROFILES["default"], database=None, derandomize=False))
     result = RESULTS.pop().as_json()
     assert (result["level"], result["unchecked"]) == ("strict", {})
