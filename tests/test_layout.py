@@ -114,5 +114,8 @@ def test_the_workflow_tests_each_declared_python_and_dev_looks_for_it() -> None:
     declared = re.findall(r"Python :: (3\.\d+)", " ".join(project()["project"]["classifiers"]))
     workflow = yaml.safe_load((REPO / ".github/workflows/ci.yml").read_text(encoding="utf-8"))
 
-    assert workflow["jobs"]["test"]["strategy"]["matrix"]["python"] == declared
+    steps = [step for job in workflow["jobs"].values() for step in job["steps"]]
+    chosen = [step["with"] for step in steps if "setup-python" in step.get("uses", "")]
+    assert chosen == [{"python-version-file": ".python-version"}] * len(workflow["jobs"])
+    assert (REPO / ".python-version").read_text("utf-8").split() == declared
     assert " ".join(f"python{release}" for release in reversed(declared)) in (REPO / "dev").read_text("utf-8")
