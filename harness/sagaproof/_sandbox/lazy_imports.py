@@ -5,26 +5,30 @@ the user's globals, as for the classes in an `except` clause, would also find a 
 """
 
 import sys
+import weakref
 from contextlib import suppress
-from types import LazyImportType
+from types import LazyImportType, ModuleType
+from typing import Final
 
 from sagaproof._sandbox.call_sites import is_foreign
 from sagaproof._sandbox.time_imports import held_by, is_module
 
+_BUNDLED: Final = ("sagaproof_fakes", "sagaproof_scenarios")
+"""In an editable install, these are outside site-packages too."""
+
+_examined: Final[dict[str, weakref.ref[ModuleType]]] = {}
+"""A module's imports are bound when it is loaded. Each campaign would look at thousands of modules again."""
+
 
 def resolve_users_imports() -> None:
     """Resolve the lazy names in the user's loaded modules, and in those that this loads."""
-    seen: set[str] = set()
-    while new := [name for name in sys.modules.copy() if name not in seen]:
-        seen.update(new)
-        for module in filter(is_module, map(sys.modules.get, new)):
+    while new := {name: module for name, module in sys.modules.copy().items() if _is_new(name, module)}:
+        for name, module in new.items():
+            _examined[name] = weakref.ref(module)
             names = held_by(module)
-            if (
-                isinstance(file := names.get("__file__"), str)
-                and not is_foreign(file)
-                and not _is_bundled(names)
-            ):
-                names.update({name: resolved(one) for name, one in names.copy().items() if _is_lazy(one)})
+            file = names.get("__file__")
+            if isinstance(file, str) and not is_foreign(file) and not name.startswith(_BUNDLED):
+                names.update({key: resolved(one) for key, one in names.copy().items() if _is_lazy(one)})
 
 
 def resolved(value: object) -> object:
@@ -39,6 +43,5 @@ def _is_lazy(value: object) -> bool:
     return type(value) is LazyImportType
 
 
-def _is_bundled(names: dict[str, object]) -> bool:
-    """In an editable install, our fakes and scenarios are outside site-packages too."""
-    return str(names.get("__name__")).startswith(("sagaproof_fakes", "sagaproof_scenarios"))
+def _is_new(name: str, module: object) -> bool:
+    return (name not in _examined or _examined[name]() is not module) and is_module(module)
