@@ -10,7 +10,7 @@ import freezegun
 import pytest
 from _pytest.pytester import SysModulesSnapshot
 from hypothesis import given, settings, strategies
-from tests import durations, messages, nested_sessions, slow, soak_record
+from tests import durations, messages, nested_sessions, sampling, slow, soak_record
 
 WANT = "needs "
 SCHEDULE = durations.Schedule.of("soak" if os.environ.get("SAGAPROOF_SEED") else "ci")
@@ -47,6 +47,7 @@ def pytest_collection() -> Generator[None, object, object]:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> Generator[None]:
+    sampling.mark_unsampled(items)
     entries = slow.read_list()
     for item in items:
         if slow.is_listed(item.nodeid, entries):

@@ -123,10 +123,6 @@ def _async(driver, place):
     return SimpleNamespace(target=engine or place, transaction=transaction)
 
 
-def _on_postgresql(name):
-    return pytest.param(f"{name} on postgresql", marks=pytest.mark.integration)
-
-
 def _place(request, sqlite_scheme):
     driver, _, engine = request.param.partition(" on ")
     if engine == "postgresql":
@@ -137,13 +133,40 @@ def _place(request, sqlite_scheme):
     return driver, f"{sqlite_scheme}:///{path}" if driver == "sqlalchemy" else path
 
 
-@pytest.fixture(
-    params=[
-        "sqlite3",
+def _drivers(fixture, usual, others):
+    """Return a fixture's parameters, of which CI runs the `usual`, and a mark with which it runs all."""
+
+    def params(names, *marks):
+        integration = [pytest.mark.integration]
+        return [pytest.param(one, marks=[*marks, *integration * ("postgresql" in one)]) for one in names]
+
+    every = pytest.mark.parametrize(fixture, params([*usual, *others]), indirect=True)
+    return [*params(usual), *params(others, pytest.mark.soak)], every
+
+
+_DRIVERS, every_driver = _drivers(
+    "shop",
+    ["sqlite3", "sqlalchemy+psycopg on postgresql"],
+    [
         "sqlalchemy on sqlite",
-        *map(_on_postgresql, ("psycopg", "sqlalchemy+psycopg", "psycopg2", "sqlalchemy+psycopg2")),
-    ]
+        "psycopg on postgresql",
+        "psycopg2 on postgresql",
+        "sqlalchemy+psycopg2 on postgresql",
+    ],
 )
+_ASYNC_DRIVERS, every_async_driver = _drivers(
+    "async_shop",
+    ["aiosqlite", "asyncpg on postgresql"],
+    [
+        "sqlalchemy on sqlite",
+        "psycopg on postgresql",
+        "sqlalchemy+psycopg on postgresql",
+        "sqlalchemy+asyncpg on postgresql",
+    ],
+)
+
+
+@pytest.fixture(params=_DRIVERS)
 def shop(request):
     """`target` is for `database`, and `transaction()` yields a function that executes SQL."""
     found = _sync(*_place(request, "sqlite"))
@@ -152,13 +175,7 @@ def shop(request):
     found.close()
 
 
-@pytest.fixture(
-    params=[
-        "aiosqlite",
-        "sqlalchemy on sqlite",
-        *map(_on_postgresql, ("psycopg", "sqlalchemy+psycopg", "asyncpg", "sqlalchemy+asyncpg")),
-    ]
-)
+@pytest.fixture(params=_ASYNC_DRIVERS)
 def async_shop(request):
     """Like `shop`, with `async with` and `await`."""
     return _async(*_place(request, "sqlite+aiosqlite"))

@@ -6,6 +6,7 @@ from contextlib import suppress
 import httpx
 import pytest
 from tests.campaigns import error_of, explored, found, gaps, problems, text_of
+from tests.databases.conftest import every_async_driver, every_driver
 from tests.messages import assert_message
 
 from sagaproof import database, explore
@@ -71,6 +72,7 @@ def test_a_row_that_is_left_behind_is_found(shop, on_failure, named):
         ("crash-after", 4, False),
     ],
 )
+@every_driver
 def test_a_commit_fault_leaves_the_rows_and_raises_the_error_that_it_says(shop, fault, stock, raises):
     seen, errors = [], []
 
@@ -93,6 +95,7 @@ def test_a_commit_fault_leaves_the_rows_and_raises_the_error_that_it_says(shop, 
     assert all("OperationalError" in [base.__name__ for base in type(error).__mro__] for error in errors)
 
 
+@every_async_driver
 def test_async_drivers_get_the_same_faults_and_verdicts(async_shop):
     async def run(*statements):
         async with async_shop.transaction() as execute:

@@ -32,7 +32,7 @@ def explore_project(pytester, name, *options, hidden=()):
     return reports
 
 
-@pytest.mark.parametrize("driver", ["sqlite3", "psycopg", "psycopg2"])
+@pytest.mark.parametrize("driver", ["sqlite3", "psycopg", pytest.param("psycopg2", marks=pytest.mark.soak)])
 def test_django(pytester, request, driver):
     default = {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}
     if driver != "sqlite3":
@@ -55,12 +55,12 @@ def test_django(pytester, request, driver):
     ("driver", "hidden"),
     [
         ("pysqlite", []),
-        ("pysqlite in memory", []),
-        ("aiosqlite", []),
+        pytest.param("pysqlite in memory", [], marks=pytest.mark.soak),
+        pytest.param("aiosqlite", [], marks=pytest.mark.soak),
         ("aiosqlite in memory", []),
-        ("psycopg", []),
-        ("psycopg_async", []),
-        ("psycopg2", ["psycopg"]),
+        pytest.param("psycopg", [], marks=pytest.mark.soak),
+        pytest.param("psycopg_async", [], marks=pytest.mark.soak),
+        pytest.param("psycopg2", ["psycopg"], marks=pytest.mark.soak),
         ("asyncpg", ["psycopg", "psycopg2"]),
     ],
     ids=lambda value: value if isinstance(value, str) else "",

@@ -70,12 +70,12 @@ class Walk:
         """Whether pytest runs in a subprocess, so that a machine leaves our Hypothesis state untouched."""
         (pytester.path / "pytest.ini").write_text(INI, encoding="utf-8")
 
-    def take(self, page: Page) -> None:
-        """Write the files of a page and run its commands."""
+    def take(self, page: Page, only: Block | None = None) -> None:
+        """Write the files of a page and run its commands, or `only` those of one block."""
         for block in page.blocks:
             if block.name:
                 self.write(block)
-            elif block.language == "console":
+            elif block.language == "console" and only in {None, block}:
                 self._run_commands(block.text)
 
     def write(self, block: Block) -> None:

@@ -57,27 +57,40 @@ def test_transcripts_and_their_run_counts(page, walk, name):
     require_verdicts(f"manual/{name}", walk.verdicts())
 
 
-@integration
-def test_tutorial(page, walk, monkeypatch):
-    tutorial = page("docs/tutorial.md")
+@pytest.fixture
+def tutorial(page, walk, monkeypatch):
     monkeypatch.setenv("PYTEST_ADDOPTS", "--hypothesis-seed=0 -p _hypothesis_pytestplugin")
     walk.is_isolated = True
-    walk.take(tutorial)
-    require_kept("docs/tutorial", "\n".join(walk.transcript))
-    require_verdicts("manual/tutorial", walk.verdicts())
+    return page("docs/tutorial.md")
 
-    folder = walk.pytester.path
-    kept = (folder / "test_regressions.py").read_text(encoding="utf-8")
+
+@integration
+def test_the_draft_of_the_tutorial_fails_the_kept_tests_and_its_fix_passes_them(tutorial, walk):
+    walk.take(tutorial, only=tutorial.of("console")[0])
+    require_verdicts("manual/tutorial/draft", walk.verdicts())
+
+    kept = (walk.pytester.path / "test_regressions.py").read_text(encoding="utf-8")
     assert tutorial.of("py")[0].text in kept
     problems = re.findall(r"^\| `([\w-]+)` \|", tutorial.text, re.MULTILINE)
     assert len(problems) == 5
     assert [one for one in problems if f"def test_{one.replace('-', '_')}(" not in kept] == []
-    assert 'class="grid"' in (folder / "reports/report.html").read_text(encoding="utf-8")
-
-    gated = walk.pytest("test_ticket.py", "--saga-fail-under=100", "--saga-runs=20")
-    assert "gate not passed" in gated
+    assert f" {kept.count('def test_')} passed in " in walk.pytest("test_regressions.py")
+    assert "gate not passed" in walk.pytest("test_support.py", "--saga-fail-under=100", "--saga-runs=20")
     walk.write(next(block for block in tutorial.blocks if block.name == "support.py"))
     assert f" {kept.count('def test_')} failed in " in walk.pytest("test_regressions.py")
+
+
+@integration
+def test_the_fix_of_the_tutorial_passes_its_gate(tutorial, walk):
+    walk.take(tutorial, only=tutorial.of("console")[-1])
+    require_verdicts("manual/tutorial/fix", walk.verdicts())
+    assert 'class="grid"' in (walk.pytester.path / "reports/report.html").read_text(encoding="utf-8")
+
+
+@pytest.mark.soak
+def test_the_whole_tutorial(tutorial, walk):
+    walk.take(tutorial)
+    require_kept("docs/tutorial", "\n".join(walk.transcript))
 
 
 @integration

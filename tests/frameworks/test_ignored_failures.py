@@ -200,6 +200,7 @@ def rename_twice_if_need_be() -> str:
 CORRECT = [rename, rename_twice_if_need_be, create_by_key, create_and_say_what_is_left]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("is_server", [True, False])
 @pytest.mark.parametrize("tools", list(combinations(CORRECT, 2)))
 def test_correct_tools_have_no_problem_of_their_own_whatever_the_model_does(tools, is_server):

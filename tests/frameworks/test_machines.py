@@ -63,7 +63,8 @@ def test_the_naive_agent_fails_with_a_minimal_example_that_replays(framework):
 
 def test_the_agent_behind_the_adapter_passes_at_level_basic():
     """CI searches with one framework, and replays `CORRECT_RUNS` with all. The soak searches with each."""
-    finished = machine_of(behind_adapter("mcp"), options={"level": "basic", "faults": 1}).run(how(10))
+    body = {"tools": {"issue_credit": {}, "reply": {}}, "options": {"level": "basic", "faults": 1}}
+    finished = machine_of(behind_adapter("mcp"), **body).run(how(5))
     assert build_scenario(Outcome(finished.campaign("support"))).cells.skipped == 0
     result = finished.as_json()
     assert (result["level"], result["unchecked"]) == ("basic", {})

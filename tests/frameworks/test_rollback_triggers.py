@@ -90,6 +90,7 @@ def problems(result):
     return {finding["problem"] for finding in result["findings"]}
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("trigger", ["an exception", "a failed tool"])
 @pytest.mark.parametrize(
     ("mistake", "expected"),

@@ -11,6 +11,8 @@ from tests.generated.verdicts import verdict_of
 from tests.seeds import seed_or
 
 SEED, QUICK, LARGE = 1, 24, 500
+LONGEST = {0, 1, 2, 3, 5, 8, 12, 15, 19, 23}
+"""With `SEED`, these take five times as long as the rest of the quick sample."""
 
 cached_sample = cache(sample)
 
@@ -29,7 +31,9 @@ def assert_verdict(count, index, folder):
 
 
 @pytest.mark.seeded
-@pytest.mark.parametrize("index", range(QUICK))
+@pytest.mark.parametrize(
+    "index", [pytest.param(n, marks=pytest.mark.soak if n in LONGEST else ()) for n in range(QUICK)]
+)
 def test_saga_gets_its_verdict(index, tmp_path):
     assert_verdict(QUICK, index, tmp_path)
 

@@ -131,7 +131,21 @@ KEPT = {
 }
 
 
-@pytest.mark.parametrize("name", KEPT)
+LONGEST = {
+    "a_failed_restore_equals_the_next_step_on_mocks",
+    "a_failed_restore_equals_the_next_step_on_respx",
+    "a_late_restore_that_nothing_has_overtaken_has_not_failed",
+    "a_resent_message_takes_the_same_fallback_again_after_a_rejection",
+    "a_resent_message_takes_the_same_fallback_again_while_in_doubt",
+    "a_restore_is_retried_after_its_response_was_lost",
+    "a_restore_that_equals_the_next_step_is_not_cancelled_below_strict",
+    "a_second_delivery_does_not_need_the_fallback_of_the_first",
+}
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=pytest.mark.soak if name in LONGEST else ()) for name in KEPT]
+)
 def test_saga_gets_its_verdict(name, tmp_path):
     verdict = verdict_of(KEPT[name], tmp_path / f"test_{name}.py")
     assert verdict.first == KEPT[name].expected, verdict.text

@@ -9,6 +9,7 @@ from typing import Final
 from tests.verdict_snapshot import require_verdict
 
 from sagaproof import Scenario
+from sagaproof._api.options import Options, merge_settings
 from sagaproof._api.registry import scenario
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._model.plan import Plan
@@ -24,6 +25,7 @@ __all__ = [
     "require_clean_in_pairs",
     "require_expected",
     "require_expected_of_single_faults",
+    "require_verdict_at_level_basic",
 ]
 
 LARGE: Final = ("credit-runtime", "goodwill-parallel", "order-runtime", "triage-convergent")
@@ -79,6 +81,13 @@ def require_expected_of_single_faults(name: str) -> None:
     assert (campaign.errors, campaign.incomplete) == ([], [])
     require_verdict(f"scenario/{name}/single faults", campaign)
     assert [level.complete for level in campaign.levels[:2]] == [True, True]
+
+
+def require_verdict_at_level_basic(name: str) -> None:
+    """Compare a scenario that is too large for CI with the snapshot of verdicts."""
+    known = scenario(name)
+    settings = merge_settings([Options(level="basic", faults=1)], base=known.settings)
+    require_verdict(f"scenario/{name}/basic", explore(subject_of_scenario(known), settings))
 
 
 def require_expected(known: Scenario, campaign: Campaign, *, faults: int = 2) -> None:

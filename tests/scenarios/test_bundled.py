@@ -9,11 +9,10 @@ from tests.scenarios.expected import (
     campaign_of,
     require_expected,
     require_expected_of_single_faults,
+    require_verdict_at_level_basic,
 )
-from tests.verdict_snapshot import require_verdict
 
 from sagaproof import Scenario
-from sagaproof._api.options import Options, merge_settings
 from sagaproof._api.registry import scenarios
 from sagaproof._api.subjects import subject_of_scenario
 from sagaproof._search.explorer import explore
@@ -37,13 +36,8 @@ def test_single_faults_give_the_findings_that_need_only_one(name: str) -> None:
     require_expected_of_single_faults(name)
 
 
-@pytest.mark.parametrize(
-    "name",
-    [
-        pytest.param(name, marks=() if name == "order-pairs" else pytest.mark.soak)
-        for name in sorted(BUNDLED.keys() - ON_ENGINES - set(ON_RUNTIME))
-    ],
-)
+@pytest.mark.soak
+@pytest.mark.parametrize("name", sorted(BUNDLED.keys() - ON_ENGINES - set(ON_RUNTIME)))
 def test_a_scenario_has_the_findings_that_it_is_known_to_have(name: str) -> None:
     require_expected(BUNDLED[name], campaign_of(name), faults=1 if name == "goodwill-decided" else 2)
 
@@ -52,8 +46,7 @@ def test_a_scenario_has_the_findings_that_it_is_known_to_have(name: str) -> None
     "name", ["credit-runtime", "goodwill-decided", "goodwill-parallel", "triage-convergent"]
 )
 def test_a_large_scenario_has_its_verdict_at_level_basic(name: str) -> None:
-    settings = merge_settings([Options(level="basic", faults=1)], base=BUNDLED[name].settings)
-    require_verdict(f"scenario/{name}/basic", explore(subject_of_scenario(BUNDLED[name]), settings))
+    require_verdict_at_level_basic(name)
 
 
 @pytest.mark.soak

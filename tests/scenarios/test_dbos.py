@@ -2,7 +2,7 @@
 
 import pytest
 from tests.messages import assert_message
-from tests.scenarios.expected import campaign_of, require_expected
+from tests.scenarios.expected import campaign_of, require_expected, require_verdict_at_level_basic
 from tests.verdict_snapshot import require_verdict
 
 from sagaproof._api.registry import scenario
@@ -16,13 +16,20 @@ clock = pytest.importorskip("sagaproof._drivers.engines.dbos.clock")
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("name", ["order-dbos", "order-dbos-keyless", "order-dbos-naive"])
+def test_the_right_one_has_its_verdict_at_level_basic():
+    require_verdict_at_level_basic("order-dbos")
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    "name", [pytest.param("order-dbos", marks=pytest.mark.soak), "order-dbos-keyless", "order-dbos-naive"]
+)
 def test_a_variant_has_the_findings_that_it_is_known_to_have(name: str) -> None:
     require_expected(scenario(name), campaign_of(name), faults=1)
     require_verdict(f"scenario/{name}", campaign_of(name))
 
 
-@pytest.mark.integration
+@pytest.mark.soak
 def test_the_right_one_is_killed_at_each_call_and_each_write_of_dbos() -> None:
     campaign = campaign_of("order-dbos")
     killed = {where.operation for where, fault in campaign.cells if fault == "crash-before"}

@@ -8,6 +8,13 @@ from tests.bench.kills import kill
 
 
 @pytest.mark.integration
+def test_a_killed_runtime_goes_on_where_it_was():
+    tally = kill(15, names=("order-runtime",))
+    assert tally.findings == []
+    assert tally.kills >= 15
+
+
+@pytest.mark.soak
 def test_wherever_the_runtime_is_killed_it_goes_on_where_it_was() -> None:
     tally = kill(90, names=("order-runtime", "goodwill-parallel"))
     assert tally.findings == []

@@ -200,6 +200,7 @@ class OwnLoop:
                 await asyncio.sleep(60)
 
 
+@pytest.mark.soak
 def test_a_loop_in_the_workflow_outlasts_an_outage_but_not_a_rejection():
     assert explored(exploring(OwnLoop), "activities.charge.1=503/all").replayed.claim == "completed"
     assert problems(explored(exploring(OwnLoop), "activities.charge.1=422/all")) == {"no-end"}

@@ -62,6 +62,7 @@ SAMPLE = (
 )
 
 
+@pytest.mark.sampled(6)
 @pytest.mark.parametrize("has_keys", [True, False])
 @pytest.mark.parametrize("steps", SAMPLE)
 def test_a_correct_stack_passes(steps, has_keys):

@@ -105,6 +105,7 @@ def addressed_machine():
     return type("Addressing", (machine_of(),), attributes)
 
 
+@pytest.mark.soak
 def test_the_cells_behind_an_invalid_argument_do_not_depend_on_the_seed():
     planned = report_of(addressed_machine())
     assert (planned.status, planned.cells.skipped) == ("clean", 0)
@@ -116,6 +117,7 @@ def test_the_cells_behind_an_invalid_argument_do_not_depend_on_the_seed():
     assert covered(report_of(addressed_machine(), examples=100, seeded=2)) == covered(planned)
 
 
+@pytest.mark.soak
 def test_a_cell_is_tried_with_valid_arguments_if_they_reach_it(monkeypatch):
     machine = type("Strict", (addressed_machine(),), {"options": {"level": "strict"}})
     customers = defaultdict(set)
@@ -139,6 +141,7 @@ def test_a_script_supplies_the_arguments_that_are_not_listed():
     }
 
 
+@pytest.mark.soak
 def test_the_model_goes_on_after_a_pivot_that_is_rejected_or_times_out(monkeypatch):
     later_tools = defaultdict(set)
     for history in judged_runs(machine_of(), monkeypatch):
@@ -283,16 +286,24 @@ def test_saved_examples_alone_make_no_systematic_run():
 # Workers, progress and line coverage
 
 
-@pytest.mark.parametrize("name", [None, "undo of bonus, 422, reports nothing"])
+@pytest.mark.parametrize(
+    ("name", "faults"),
+    [
+        ("undo of bonus, 422, reports nothing", 1),
+        pytest.param("undo of bonus, 422, reports nothing", 2, marks=pytest.mark.soak),
+        pytest.param(None, 2, marks=pytest.mark.soak),
+    ],
+)
 @pytest.mark.parametrize(
     "options", [{"workers": 2}, {"workers": 2, "executor": "concurrent.futures:ThreadPoolExecutor"}], ids=repr
 )
-def test_workers_give_the_same_result(name, options, tmp_path, monkeypatch, request):
+def test_workers_give_the_same_result(name, faults, options, tmp_path, monkeypatch, request):
     monkeypatch.syspath_prepend(request.config.rootpath)  # an executor's workers import the agent
     monkeypatch.setattr(systematic_runs, "_EXECUTOR_RUNS_MIN", 60)
     mutation = name and mutation_named(name)
-    alone = report_of(machine_of(mutation, level="basic"))
-    shared = report_of(logging_pids(machine_of(mutation, level="basic", **options), tmp_path / "pids"))
+    depth = {"level": "basic", "faults": faults}
+    alone = report_of(machine_of(mutation, **depth))
+    shared = report_of(logging_pids(machine_of(mutation, **depth, **options), tmp_path / "pids"))
     assert len(set((tmp_path / "pids").read_text().split())) > 1
     assert states(shared) == states(alone)
     assert [(one.id, one.example.plan) for one in shared.problems] == [
@@ -321,7 +332,7 @@ def test_progress_counts_the_runs_that_are_due():
 
 
 def test_line_coverage_applies_to_a_machine():
-    report = report_of(machine_of(level="basic", coverage=True), examples=5)
+    report = report_of(machine_of(level="basic", faults=1, coverage=True), examples=5)
     (undo,) = (one for one in report.code.undos if one.function.endswith(Support.undo.__name__))
     faults = {fault for line in undo.lines for fault in line.faults}
     assert undo.missing == ()

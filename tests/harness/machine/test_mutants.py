@@ -15,7 +15,7 @@ from sagaproof._machine.run_script import Found
 from sagaproof._report.build.scenario import build_scenario
 from sagaproof._search.expected_findings import Outcome
 
-IN_CI, IN_QUICK_SOAK = 6, 20
+IN_QUICK_SOAK = 20
 
 
 def explored(mutation, level):
@@ -54,6 +54,7 @@ def sample(count):
     return random.Random(seed_or(0)).sample(MUTATIONS, count)
 
 
+@pytest.mark.soak
 def test_the_agent_itself_is_correct():
     assert require_same_problems(None, 1).status == "clean"
 
@@ -78,9 +79,8 @@ def test_a_mistake_at_one_tool_and_one_fault_is_found(name, level, problem):
 
 
 @pytest.mark.seeded
-@pytest.mark.parametrize(
-    "number", [*range(IN_CI), *(pytest.param(n, marks=pytest.mark.soak) for n in range(IN_CI, IN_QUICK_SOAK))]
-)
+@pytest.mark.soak
+@pytest.mark.parametrize("number", range(IN_QUICK_SOAK))
 def test_a_sample_of_the_mutants(number):
     require_same_problems(sample(IN_QUICK_SOAK)[number], seed_or(1) + number)
 

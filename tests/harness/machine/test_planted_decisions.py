@@ -25,7 +25,8 @@ def test_each_is_found_within_a_thousand_examples(planted: Planted) -> None:
     assert played(planted, examples=1000, seeded=1).first is not None
 
 
-@pytest.mark.parametrize("examples", [100, pytest.param(300, marks=pytest.mark.soak)])
+@pytest.mark.soak
+@pytest.mark.parametrize("examples", [100, 300])
 def test_the_right_dispatcher_is_not_complained_of(examples: int) -> None:
     right = played(RIGHT, examples=examples, seeded=1)
     assert right.first is None

@@ -109,13 +109,18 @@ def test_each_kind_of_finding_has_a_class_of_its_own() -> None:
     assert type(one.error("")) is not type(other.error(""))
 
 
-@few_and_many
-def test_the_same_seed_plays_the_same(examples: int) -> None:
+@pytest.mark.parametrize(
+    ("name", "examples", "options"),
+    [("A05", 20, {"level": "basic", "faults": 1}), pytest.param("A06", 150, {}, marks=pytest.mark.soak)],
+)
+def test_the_same_seed_plays_the_same(name, examples, options):
     scripts = []
     for _ in range(2):
-        failure_of(machine_of("A06", seeded=7), examples)
+        machine = machine_of(name, seeded=7)
+        machine.options = options
+        failure_of(machine, examples)
         scripts.append([(repr(t.script), str(t.plan)) for t in RESULTS[-1].session.found.values()])
-    assert scripts[0] == scripts[1]
+    assert scripts[0] == scripts[1] != []
 
 
 def test_a_machine_to_which_nothing_happens_fails_with_the_reason() -> None:

@@ -200,6 +200,7 @@ def test_a_shard_alone_does_not_complain_of_what_others_may_reach(ten: list[Sour
     assert any(gap.about == "only-after-two" for part in parts for gap in part.gaps)
 
 
+@pytest.mark.soak
 def test_a_gap_of_all_shards_is_a_gap_of_the_merged_report(explored: Explored) -> None:
     class Never(OnlyAfterTwo):
         slug = "never"

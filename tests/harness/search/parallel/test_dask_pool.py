@@ -89,6 +89,7 @@ def _elsewhere(world: Any) -> Any:
     return body(world)
 
 
+@pytest.mark.soak
 @pytest.mark.integration
 def test_a_campaign_that_no_worker_can_run_is_an_error_that_says_why(cluster: Cluster) -> None:
     subject = subject_of_scenario(scenario(NAME))
