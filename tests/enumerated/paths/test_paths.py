@@ -10,7 +10,16 @@ CHUNKS = 8
 SHARE = 4
 
 
-@pytest.mark.parametrize("program", drawn(1), ids=str)
+def has_many_runs(program):
+    """A fallback before an irreversible mail takes several times as long as any other style."""
+    return str(program).startswith("fallback") and "+mail-" in str(program)
+
+
+@pytest.mark.parametrize(
+    "program",
+    [pytest.param(one, marks=pytest.mark.soak if has_many_runs(one) else ()) for one in drawn(1)],
+    ids=str,
+)
 def test_a_saga_of_each_style_gets_the_verdict_of_the_oracle(program):
     assert list(disagreements(program)) == []
 

@@ -105,6 +105,7 @@ def test_a_correct_saga_is_clean_without_pruning_too(name):
     assert assert_same_findings(scenario(name), ("crash", "outage", "slow")).findings == []
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("bug", "families"),
     [

@@ -207,6 +207,7 @@ def singles(play: Play) -> Iterator[tuple[int, str, Run]]:
             yield number, fault, play({number: fault})
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("resumes", [False, True], ids=["gives-up-after-restart", "resumes"])
 @pytest.mark.parametrize("length", [2, pytest.param(4, marks=pytest.mark.soak)])
 @pytest.mark.parametrize(

@@ -44,7 +44,7 @@ def report(campaign: Campaign) -> str:
 
 
 @pytest.mark.parametrize(
-    "name", ["credit-late-push", pytest.param("order-undo-once", marks=pytest.mark.integration)]
+    "name", ["credit-late-push", pytest.param("order-undo-once", marks=pytest.mark.soak)]
 )
 def test_two_workers_write_the_report_that_one_process_writes(name: str) -> None:
     one, two = (explored(name, faults=2, runs_max=400, workers=workers) for workers in (1, 2))
