@@ -1,6 +1,6 @@
 """What the wrappers do with each framework."""
 
-# ruff: noqa: PLC0415
+# ruff: noqa: PLC0415  # test_model_api_imports.py uses these helpers without any framework
 
 from contextlib import asynccontextmanager
 from importlib import import_module
@@ -9,9 +9,6 @@ from typing import ClassVar
 import httpx
 import pytest
 from hypothesis import seed, settings
-from langchain.agents import create_agent
-from langgraph.types import interrupt
-from mcp.server.mcpserver import MCPServer
 from pydantic import BaseModel
 from tests.messages import raises_message
 
@@ -49,6 +46,8 @@ def mail(text: str) -> dict:
 
 
 def build(framework, model, functions, **options):
+    from langchain.agents import create_agent
+
     if framework == "langgraph":
         return create_agent(model, functions, **options)
     if framework == "pydantic_ai":
@@ -61,6 +60,8 @@ def build(framework, model, functions, **options):
 
 
 def server(kind, functions, **options):
+    from mcp.server.mcpserver import MCPServer
+
     if kind == "fastmcp":
         from fastmcp import FastMCP
 
@@ -210,6 +211,7 @@ def test_langgraph_thread_does_not_depend_on_the_runs_with_another_saver():
 
 def test_langgraph_interrupts_are_approved():
     from langgraph.checkpoint.memory import MemorySaver
+    from langgraph.types import interrupt
 
     def asks_first(amount: int) -> dict:
         """Credit the customer if a person agrees."""

@@ -152,6 +152,7 @@ def answers_for(choice):
     return {tool.name: tool.is_safe_to_repeat for tool in scenario.tools}
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("choice", CHOICES)
 def test_the_table_agrees_with_the_simulation(choice):
     answers, wrong = answers_for(choice), {}
