@@ -203,16 +203,11 @@ class HostedSaga(HostedTest):
         self._outcome: Callable[[], Any] | None = None
         self._result: object = None
         self._usual_status: object = None
-        self._is_call_chosen = self._is_discovered = False
+        self._is_call_chosen = False
 
     def choose_call(self, number: int) -> None:
         """Explore this call of the saga, counted from 1."""
         self._entry.number, self._is_call_chosen = number, True
-
-    def reuse(self, entry: EntryPoint) -> None:
-        """Take over what another host of this test has just discovered, which saves a run."""
-        if entry.saga is self._entry.saga:
-            self._entry, self._is_discovered = entry, True
 
     @property
     def address(self) -> tuple[str, int] | None:
@@ -228,8 +223,7 @@ class HostedSaga(HostedTest):
             # As in the explored runs, since the test may assert on what its handlers have done.
             await self.world.gate.actor.events.drain()
 
-        if not self._is_discovered:
-            self._run_test(partial(self._call_body, entry.discovering(deliver_events)))
+        self._run_test(partial(self._call_body, entry.discovering(deliver_events)))
         self._has_passed = True
         self.driver.asynchronous = entry.is_async
         if not entry.calls:
