@@ -18,8 +18,8 @@ from pathlib import Path
 from tests.durations import REPO, caches_results, file_of, function_of, phases_in, read_log
 
 LIST = Path(__file__).with_name("slow.txt")
-KEPT_SECONDS = 200
-"""With collection, and the phases that are too short for the log, this makes about five CPU minutes."""
+KEPT_SECONDS = 280
+"""With collection, this makes less than four minutes on two cores."""
 
 
 def read_list(path=LIST):

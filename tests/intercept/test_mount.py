@@ -423,6 +423,7 @@ def overriding(name, **mock):
     return arrange
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("is_named", [False, True], ids=["body", "saga"])
 @pytest.mark.parametrize("saga", [checkout, checkout_async, open_ticket])
 def test_mounting_changes_no_plan_and_no_verdict(saga, is_named):

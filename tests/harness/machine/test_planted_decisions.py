@@ -20,6 +20,7 @@ def played(planted: Planted, *, examples: int, seeded: int) -> Play:
     return play(planted.scenario, examples=examples, seeded=seeded, checks=planted.expect)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("planted", BUGS, ids=lambda planted: planted.id)
 def test_each_is_found_within_a_thousand_examples(planted: Planted) -> None:
     assert played(planted, examples=1000, seeded=1).first is not None

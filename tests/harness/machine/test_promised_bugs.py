@@ -31,6 +31,7 @@ def problems_of(machine, seeded):
     return [problem.id for problem in report.problems]
 
 
+@pytest.mark.sampled(3)
 @each_seed
 @each_story
 @each_bug

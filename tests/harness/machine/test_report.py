@@ -49,6 +49,7 @@ def failure_of(machine: type[AgentMachine], examples: int = 150) -> str:
     return str(error.exceptions[0] if isinstance(error, ExceptionGroup) else error)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("named", ["the machine", "its scenario"])
 @few_and_many
 def test_the_printed_test_can_be_pasted_and_reproduces_the_problem(named: str, examples: int) -> None:

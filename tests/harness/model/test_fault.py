@@ -114,7 +114,7 @@ STORE = {"crash-before", "crash-after", "pause"} | REFUSALS
         *((operation(cls), FORWARD, WRITES) for cls in (2, 3, 4, 5)),
         *((operation(cls), UNDO, UNDOS) for cls in (3, 4)),
         (operation(5, "mail"), FORWARD, WRITES | MAIL),
-        (operation(5, key=False), FORWARD, WRITES - KEYS),
+        (operation(5, keyed=False), FORWARD, WRITES - KEYS),
         (operation(3, "immediate"), FORWARD, WRITES - LATE),
         (operation(3, "bulk"), FORWARD, WRITES | BATCH),
         (operation(3, "bulk"), UNDO, UNDOS | BATCH),
