@@ -18,7 +18,7 @@ from pathlib import Path
 from tests.durations import REPO, caches_results, file_of, function_of, phases_in, read_log
 
 LIST = Path(__file__).with_name("slow.txt")
-KEPT_SECONDS = 280
+KEPT_SECONDS = 220
 """With collection, this makes less than four minutes on two cores."""
 
 
