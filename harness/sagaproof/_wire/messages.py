@@ -34,7 +34,7 @@ _AWS_READS: Final = ("Get", "List", "Describe", "Head", "Query", "Scan", "BatchG
 _FRAMING: Final = frozenset({"content-length", "transfer-encoding", "connection"})
 _FORM: Final = "application/x-www-form-urlencoded"
 _MULTIPART: Final = "multipart/form-data"
-_DEFAULT_TYPES: Final = frozenset({"", "text/plain", "text/html", "application/octet-stream"})
+_DEFAULT_TYPES: Final = frozenset({"", "text/plain", "text/html", "application/octet-stream", _FORM})
 """The types that libraries give a body if the caller names none, as in `responses.post(body='{"id": 7}')`."""
 
 
@@ -243,7 +243,8 @@ def _media_type(headers: Headers) -> str:
 def _decode_body(headers: Headers, body: bytes) -> Any:
     """Return the fields of a form or the value of JSON, by the content type. Any other body stays bytes."""
     media_type = _media_type(headers)
-    if media_type == _FORM:
+    # urllib calls every body a form unless told otherwise. No form begins with a brace or a bracket.
+    if media_type == _FORM and not body.lstrip().startswith((b"{", b"[")):
         return _form(body.decode("utf-8", "replace"))
     if media_type == _MULTIPART:
         return _multipart_form(header(headers, "content-type") or "", body) or body

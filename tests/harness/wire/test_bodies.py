@@ -26,7 +26,7 @@ def test_json(content_type):
 
 
 @pytest.mark.parametrize(
-    "content_type", ["text/plain", "text/html; charset=utf-8", "application/octet-stream"]
+    "content_type", ["text/plain", "text/html; charset=utf-8", "application/octet-stream", FORM]
 )
 def test_json_under_the_default_type_of_a_library(content_type):
     assert fields(content_type, JSON) == Response(200, headers(content_type), JSON).decoded() == {"id": 7}
@@ -35,6 +35,11 @@ def test_json_under_the_default_type_of_a_library(content_type):
 def test_a_form():
     assert fields(FORM, b"id=7") == Response(200, headers(FORM), b"id=7").decoded() == {"id": "7"}
     assert fields(FORM, b"true") == {"true": ""}
+
+
+def test_a_credential_in_json_that_is_sent_as_a_form_stays_a_value():
+    """As a part of a field's name, it would not be redacted."""
+    assert fields(FORM, b' {"password": "a+b&c=d"}') == {"password": "a+b&c=d"}
 
 
 def test_another_type_is_not_taken_for_json():
