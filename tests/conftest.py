@@ -102,6 +102,13 @@ def pytester(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> pyte
 
 
 @pytest.fixture
+def without_sites(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Record no call sites, so that runs which a test starts from different lines have equal histories."""
+    monkeypatch.setattr("sagaproof._inject.gate.caller_site", lambda: "")
+    monkeypatch.setattr("sagaproof._inject.gate.caller_places", lambda _: ())
+
+
+@pytest.fixture
 def default_sigint() -> Iterator[None]:
     """Make SIGINT raise KeyboardInterrupt here and in subprocesses. A background job inherits it ignored."""
     previous = signal.signal(signal.SIGINT, signal.default_int_handler)

@@ -1,6 +1,7 @@
 """The exceptions that sagaproof raises. Findings are values, not exceptions."""
 
 from difflib import get_close_matches
+from functools import partial
 from typing import ClassVar
 
 from sagaproof._printable import printable
@@ -47,11 +48,7 @@ class SagaproofError(Exception):
         return printable(f"{text.removesuffix('.')}. {self.advice}" if self.advice else text)
 
     def __reduce__(self) -> tuple[object, ...]:
-        return _rebuild, (type(self), self.what, self.where, self.advice), {"run": self.run}
-
-
-def _rebuild(kind: type[SagaproofError], what: str, where: str, advice: str) -> SagaproofError:
-    return kind(what, where=where, advice=advice)
+        return partial(type(self), where=self.where, advice=self.advice), (self.what,), {"run": self.run}
 
 
 class UsageError(SagaproofError):
@@ -77,11 +74,7 @@ class PlanError(UsageError):
         super().__init__(what, where=f"column {column} of {text!r}", advice=advice)
 
     def __reduce__(self) -> tuple[object, ...]:
-        return _rebuild_plan_error, (self.what, self.text, self.column, self.advice)
-
-
-def _rebuild_plan_error(what: str, text: str, column: int, advice: str) -> PlanError:
-    return PlanError(what, text=text, column=column, advice=advice)
+        return partial(PlanError, text=self.text, column=self.column, advice=self.advice), (self.what,)
 
 
 class LeakError(UsageError):

@@ -66,7 +66,7 @@ def machine(issue=by_sdk, roll_back=None, **attributes):
 def gaps(machine):
     result = machine.run(QUICK)
     assert "pay" in result.session.tables.tools_with_effect
-    return {gap.subject: gap.text for gap in result.session.trials.runner.unchecked()}
+    return {gap.subject: gap.text for gap in result.session.trials.runner.env.unchecked()}
 
 
 @pytest.mark.parametrize("issue", [by_sdk, by_http, swallowed])

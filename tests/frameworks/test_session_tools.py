@@ -96,7 +96,7 @@ def test_an_id_that_only_a_fault_produces_does_not_end_the_machine():
     assert machine.call("show", **machine.call("add_credit")) == "Waiting for pending-1."
     machine.teardown()
     assert machine._session.tables.examples == 0
-    assert "examples not judged" in [gap.subject for gap in machine._session.trials.runner.unchecked()]
+    assert "examples not judged" in [gap.subject for gap in machine._session.trials.runner.env.unchecked()]
 
 
 def test_the_last_write_of_the_entry_function_does_not_prove_that_arguments_work():

@@ -135,7 +135,7 @@ def test_a_logging_front_end_is_recognised_by_its_windows_path(library, kept):
         logger.handle(logger.makeRecord("shop", logging.ERROR, file, 1, "the refund failed", (), None))
 
     with Runner(WorldHandle({}), CallableDriver(body)) as runner:
-        runner.watch_logs(keep_errors=True)
+        runner.env.watch_logs(keep_errors=True)
         assert len(runner.run(OPAQUE, Plan.parse("")).logs) == kept
 
 

@@ -41,7 +41,7 @@ def problems_of(result):
 
 
 def notes_of(result):
-    return [notice.text for notice in result.session.trials.runner.notices()]
+    return [notice.text for notice in result.session.trials.runner.env.notices()]
 
 
 def test_problem_behind_a_learned_response_is_found_and_the_guess_is_named():
@@ -105,7 +105,7 @@ def test_workers_have_the_lessons(workers, monkeypatch, request):
     with machine._new_session() as session:
         runs = [Run(CREATE, Plan.parse("shop.create_ticket.1=slow"))]
         made = list(session.runs._in_workers(runs))
-        assert made, session.trials.runner.notices()
+        assert made, session.trials.runner.env.notices()
     (history,) = made
     assert [event.outcome for event in history.of(ToolReturned)] == ["ok"]
 

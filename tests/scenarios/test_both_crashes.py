@@ -28,6 +28,8 @@ from sagaproof._search.candidates import Candidates
 from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject, runner_of
 
+pytestmark = pytest.mark.usefixtures("without_sites")
+
 SEED: Final = seed_or(20260105)
 
 
@@ -36,7 +38,7 @@ def deadly(injection: Injection) -> bool:
 
 
 def running(subject: Subject, crash: str) -> AbstractContextManager[Runner]:
-    return runner_of(subject, Settings(crash=crash), sites=False)  # those of this file differ
+    return runner_of(subject, Settings(crash=crash))
 
 
 class Sample:

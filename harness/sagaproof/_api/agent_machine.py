@@ -279,12 +279,11 @@ class AgentMachine(AgentRules):
         """Search, and raise the problems or the reason why the search proves nothing."""
         __tracebackhide__ = True
         session = result.session
-        token = _SESSION.set(session)
         try:
-            found = failures_of(cls, session, how, cls._promoted_max())
-            reports = {failure: _reported(failure, result, brief=brief) for failure in found}
+            with _SESSION.set(session):
+                found = failures_of(cls, session, how, cls._promoted_max())
+                reports = {failure: _reported(failure, result, brief=brief) for failure in found}
         finally:
-            _SESSION.reset(token)
             session.conclude()
         failures = [reports[failure] for failure in result.ranked(found)]
         if len(failures) > 1:

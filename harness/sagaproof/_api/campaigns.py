@@ -1,6 +1,7 @@
 """Run a campaign or replay a plan, for the plugin and the command line or directly from Python."""
 
 from collections.abc import Callable, Mapping
+from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
@@ -265,14 +266,11 @@ def _replay_once(
     if exploration is None:
         raise UsageError(f"{what!r} is neither a test with @explore nor a scenario", advice="Give one.")
     options = read_project_options(Path.cwd())
-    world = WorldHandle(systems_of_test(exploration, options))
-    try:
+    with closing(WorldHandle(systems_of_test(exploration, options))) as world:
         runs = _direct_call(exploration, arguments, world)
         subject = subject_of_test(exploration, exploration.name, arguments, world, options, runs=runs)
         settings = exploration.settings(below=[options], above=[level])
         return run_campaign(replace(subject, scripts=(script,)), settings, selection, world=world)
-    finally:
-        world.close()
 
 
 _JOURNAL: Final = "journal.append"

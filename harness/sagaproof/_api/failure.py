@@ -61,8 +61,3 @@ class CampaignFailed(AssertionError):
         self.text = printable(text)
         self.campaign = campaign
         super().__init__(self.text)
-
-    @property
-    def headline(self) -> str:
-        """The first line of the message."""
-        return self.text.partition("\n")[0]

@@ -4,7 +4,6 @@ import inspect
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from difflib import get_close_matches
-from types import CodeType
 from typing import Any, Final
 
 from hypothesis import settings
@@ -14,6 +13,7 @@ from sagaproof._api.explored_test import ARGUMENTS, Exploration, exploration_of_
 from sagaproof._api.options import validate
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.script import Script
+from sagaproof._sandbox.call_sites import names_in
 from sagaproof._signatures import signature_of
 from sagaproof.errors import SagaproofError, UsageError
 
@@ -136,20 +136,13 @@ def _strays(machine: type, base: type) -> dict[str, Any]:
     for value in declared.values():
         function = value.fget if isinstance(value, property) else getattr(value, "__func__", value)
         if inspect.isfunction(function):
-            used.update(_names_in(inspect.unwrap(function).__code__))
+            used.update(names_in(inspect.unwrap(function).__code__))
     return {
         name: value
         for name, value in declared.items()
         if not (name.startswith("_") or name.isupper() or name in used or hasattr(base, name))
         and not _belongs_to_hypothesis(value)
     }
-
-
-def _names_in(code: CodeType) -> Iterator[str]:
-    yield from code.co_names
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from _names_in(constant)
 
 
 def _belongs_to_hypothesis(value: object) -> bool:

@@ -58,7 +58,7 @@ class MachineResult:
         raised = self.session.vocabulary.raised
         if raised:
             why = f"Without any call it raises {self._redacted(raised)}. {why}"
-        unchecked = self.session.trials.runner.unchecked()
+        unchecked = self.session.trials.runner.env.unchecked()
         gaps = "".join(f"\n{self._redacted(gap.text)}" for gap in unchecked[:_GAPS_MAX])
         if unchecked[_GAPS_MAX:]:
             gaps += f"\n{plural(len(unchecked) - _GAPS_MAX, 'more gap')} with -v"
@@ -133,7 +133,7 @@ class MachineResult:
             "rules": {name: asdict(count) for name, count in sorted(tables.rules.items())},
             "never_went_through": self._blocked_rules(),
             "unchecked": {
-                gap.subject: self._redacted(gap.text) for gap in self.session.trials.runner.unchecked()
+                gap.subject: self._redacted(gap.text) for gap in self.session.trials.runner.env.unchecked()
             },
             "write_tools": {name: asdict(count) for name, count in sorted(tables.write_tools.items())},
             "steps": {name: asdict(count) for name, count in sorted(tables.steps.items())},

@@ -83,20 +83,6 @@ def _without_reports(kind: type) -> Any:
     return type(kind.__name__, (kind,), {"ihook": property(_CopyHooks)})
 
 
-def _copy_of(item: pytest.Function) -> Any:
-    """Return a new item for the same test, with a new class instance and no fixtures set up."""
-    copy = _without_reports(type(item)).from_parent(
-        item.parent,
-        name=item.name,
-        callspec=getattr(item, "callspec", None),
-        fixtureinfo=require(item, "_fixtureinfo"),
-        keywords=dict(item.keywords),
-        originalname=item.originalname,
-    )
-    copy.own_markers = list(item.own_markers)
-    return copy
-
-
 def is_copy(item: pytest.Item) -> bool:
     """Whether an item is the copy for one run."""
     return _COPY in item.stash
@@ -243,8 +229,17 @@ class ItemRuns:
             raise errors[0]
 
     def _copied(self) -> Any:
+        """Return a new item for the same test, with a new class instance and only the shared fixtures."""
         item: Any = self._item
-        copy = _copy_of(item)
+        copy = _without_reports(item.__class__).from_parent(
+            item.parent,
+            name=item.name,
+            callspec=getattr(item, "callspec", None),
+            fixtureinfo=require(item, "_fixtureinfo"),
+            keywords=dict(item.keywords),
+            originalname=item.originalname,
+        )
+        copy.own_markers = list(item.own_markers)
         copy.stash[_COPY] = True
         _active_fixtures(copy).update(_active_fixtures(item))
         if not issubclass(item.cls or object, unittest.TestCase):

@@ -189,17 +189,7 @@ def _from_module(spec: str, what: str = "system") -> Any:
 
 def scenarios() -> dict[str, Scenario]:
     """Return the registered scenarios by name. Raises `UsageError` if one is invalid."""
-    found: dict[str, Scenario] = {}
-    for point in _entry_points(SCENARIOS).values():
-        for scenario in _load_values(point, Scenario):
-            if scenario.name in found:
-                raise UsageError(
-                    f"two scenarios are named {scenario.name!r}",
-                    where=f"entry point {point.value!r}",
-                    advice="Give one of them another name.",
-                )
-            found[scenario.name] = scenario
-    return dict(sorted(found.items()))
+    return _registered(SCENARIOS, Scenario, "scenarios", "name")
 
 
 def scenario(name: str) -> Scenario:
@@ -212,20 +202,28 @@ def scenario(name: str) -> Scenario:
 
 def planted(names: Iterable[str] = ()) -> list[Planted]:
     """Return the planted bugs with these ids, or all, sorted by id. Raises `UsageError`."""
-    known: dict[str, Planted] = {}
-    for point in _entry_points(PLANTED).values():
-        for one in _load_values(point, Planted):
-            if one.id in known:
-                raise UsageError(
-                    f"two planted bugs are named {one.id!r}",
-                    where=f"entry point {point.value!r}",
-                    advice="Give one of them another id.",
-                )
-            known[one.id] = one
+    known = _registered(PLANTED, Planted, "planted bugs", "id")
     for name in names:
         if name not in known:
             raise UsageError(f"there is no planted bug {name!r}", advice=suggest(name, known))
     return [known[name] for name in sorted(names or known)]
+
+
+def _registered[Kind: (Planted, Scenario)](
+    group: str, kind: type[Kind], noun: str, key: str
+) -> dict[str, Kind]:
+    """Return the values of a group of entry points, sorted by their attribute `key`."""
+    found: dict[str, Kind] = {}
+    for point in _entry_points(group).values():
+        for one in _load_values(point, kind):
+            if (name := getattr(one, key)) in found:
+                raise UsageError(
+                    f"two {noun} are named {name!r}",
+                    where=f"entry point {point.value!r}",
+                    advice=f"Give one of them another {key}.",
+                )
+            found[name] = one
+    return dict(sorted(found.items()))
 
 
 def _load_values[Registered: (Planted, Scenario)](

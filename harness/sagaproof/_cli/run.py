@@ -26,6 +26,7 @@ from sagaproof._report.build.scenario import build
 from sagaproof._report.files import merge_reports, write_reports
 from sagaproof._report.schema import GatePart, Report
 from sagaproof._report.text.console import print_scenario, print_summary
+from sagaproof._sandbox.call_sites import source_of, tree_of
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof._search.expected_findings import Expectation, Outcome, compare, write_expected
@@ -280,10 +281,7 @@ def run_tests(
 def _suggest_test(target: str) -> str:
     """Suggest a similar name if `FILE::TEST` names a test that the file lacks."""
     file, _, test = target.partition("::")
-    try:
-        tree = ast.parse(Path(file).read_bytes())
-    except OSError, SyntaxError, ValueError:  # pytest has reported it
-        return ""
+    tree = tree_of(source_of(file))  # pytest has reported a file that it cannot read
     known = {one.name for one in ast.walk(tree) if isinstance(one, ast.FunctionDef | ast.AsyncFunctionDef)}
     name = test.rpartition("::")[2].partition("[")[0]
     return suggest(name, [one for one in known if one.startswith("test")]) if name not in {"", *known} else ""

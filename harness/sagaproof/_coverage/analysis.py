@@ -12,6 +12,7 @@ from coverage.exceptions import CoverageException
 
 from sagaproof._coverage.recording import Hits, Sites
 from sagaproof._coverage.results import Branch, CodeFound, UndoFunction
+from sagaproof._sandbox.call_sites import tree_of
 
 _FUNCTIONS: Final = (ast.FunctionDef, ast.AsyncFunctionDef)
 _Function = ast.FunctionDef | ast.AsyncFunctionDef
@@ -46,10 +47,7 @@ def regions(
     an `except` block in a function that does both, or a whole function that only compensates. `defined` has
     the lines where declared undos begin.
     """
-    try:
-        tree = ast.parse(source)
-    except SyntaxError, ValueError:
-        return []
+    tree = tree_of(source)
     going = frozenset(forward)
     found = {region for line in undo if line not in going for region in _around(tree, line, going)}
     wanted = frozenset(defined)

@@ -4,14 +4,14 @@ import functools
 import inspect
 import sys
 from collections.abc import Callable, Collection, Iterable, Mapping
-from types import CodeType, FrameType, FunctionType, MethodType
+from types import CodeType, FunctionType, MethodType
 from typing import Any
 
 from sagaproof._coverage.results import RanUnder
 from sagaproof._model.operation import Operation
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.point import Phase
-from sagaproof._sandbox.call_sites import is_foreign
+from sagaproof._sandbox.call_sites import frames_of, is_foreign
 
 _Lines = dict[str, set[int]]
 
@@ -40,12 +40,10 @@ class Sites:
             self._note(self.forward)
 
     def _note(self, into: _Lines) -> None:
-        frame: FrameType | None = sys._getframe(1)  # noqa: SLF001  # documented
-        while frame is not None:
+        for frame in frames_of(sys._getframe(1)):  # noqa: SLF001  # documented
             file = frame.f_code.co_filename
             if not self._is_foreign(file):
                 into.setdefault(file, set()).add(frame.f_lineno)
-            frame = frame.f_back
 
     def export(self) -> tuple[_Lines, _Lines]:
         """Return the sites for another process."""

@@ -411,9 +411,7 @@ def _returns_one_constant(function: FunctionType) -> bool:
     """Return whether every return statement of a function has the same literal."""
     returned = set()
     for previous, instruction in pairwise(dis.get_instructions(inspect.unwrap(function))):
-        if instruction.opname == "RETURN_CONST":
-            returned.add(repr(instruction.argval))
-        elif instruction.opname == "RETURN_VALUE":
+        if instruction.opname == "RETURN_VALUE":
             if previous.opname not in {"LOAD_CONST", "LOAD_SMALL_INT"} or instruction.is_jump_target:
                 return False
             returned.add(repr(previous.argval))

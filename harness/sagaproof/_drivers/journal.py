@@ -1,7 +1,7 @@
 """`world.journal`: the production journal, in memory, with its writes as fault points."""
 
 import sys
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Callable, Hashable
 from contextlib import closing
 from importlib import import_module
 from pathlib import Path
@@ -12,9 +12,8 @@ from sagaproof._inject.storage_faults import Store
 from sagaproof._intercept.builtin_stores import database
 from sagaproof._intercept.world_handle import WorldHandle
 lazy from sagaproof.saga._journal import sqlite as sqlite_journal
-lazy from sagaproof.saga._journal.leases import Lease, ParkedSaga
+lazy from sagaproof.saga._journal.leases import Lease
 lazy from sagaproof.saga._journal.sqlite import SqliteJournal
-lazy from sagaproof.saga._journal.state import Decided
 lazy from sagaproof.saga.journal import Journal, JournalError, Record
 
 _NEW = "WHERE id > ?"
@@ -64,6 +63,11 @@ def _refused(error: OSError) -> BaseException:
 _LEASES = "SELECT saga, epoch, attempts, parked, told, settled FROM lease ORDER BY saga"
 
 
+def _while_alive(name: str) -> Callable[..., Any]:
+    """Return a method of `WorldJournal` that calls the one of its journal, unless the process is dead."""
+    return lambda self, *args, **kwargs: getattr(self._alive(), name)(*args, **kwargs)
+
+
 class WorldJournal:
     """Wraps a journal. Each write is a point, and a dead process cannot read or write."""
 
@@ -97,49 +101,17 @@ class WorldJournal:
         self._journal.append(saga, number, record, self._leases.pop((saga, number), None))
         return None
 
-    def claim(self, saga: str, seconds: float, **options: Any) -> Lease:
-        """Claim a saga; see `LeasedJournal.claim`."""
-        return self._alive().claim(saga, seconds, **options)
-
-    def confirm(self, lease: Lease) -> None:
-        """See that a lease is still the one that counts."""
-        self._alive().confirm(lease)
-
-    def settle(self, leases: Iterable[Lease]) -> None:
-        """Count anew for sagas that were taken up with success."""
-        self._alive().settle(leases)
-
-    def release(self, lease: Lease) -> None:
-        """Give a lease back."""
-        self._alive().release(lease)
-
-    def park(self, lease: Lease, reason: str) -> ParkedSaga:
-        """Have a saga left alone."""
-        return self._alive().park(lease, reason)
-
-    def parked(self) -> list[ParkedSaga]:
-        """The sagas that are left alone."""
-        return self._alive().parked()
-
-    def told(self, parked: ParkedSaga) -> None:
-        """Record that the escalation was delivered."""
-        self._alive().told(parked)
-
-    def write_off(self, saga: str, problem: str, decided: Decided) -> None:
-        """Settle a saga that cannot be read."""
-        self._alive().write_off(saga, problem, decided)
-
-    def written_off(self) -> dict[str, Decided]:
-        """What was decided about such sagas."""
-        return self._alive().written_off()
-
-    def read(self, saga: str) -> list[Record]:
-        """The records of a saga."""
-        return self._alive().read(saga)
-
-    def open_sagas(self) -> list[str]:
-        """The sagas that are not closed."""
-        return self._alive().open_sagas()
+    claim = _while_alive("claim")
+    confirm = _while_alive("confirm")
+    settle = _while_alive("settle")
+    release = _while_alive("release")
+    park = _while_alive("park")
+    parked = _while_alive("parked")
+    told = _while_alive("told")
+    write_off = _while_alive("write_off")
+    written_off = _while_alive("written_off")
+    read = _while_alive("read")
+    open_sagas = _while_alive("open_sagas")
 
     def _alive(self) -> SqliteJournal:
         self._world.gate.actor.process.raise_if_dead()

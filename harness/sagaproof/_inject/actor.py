@@ -13,6 +13,7 @@ from sagaproof._inject.storage_faults import StorageFaults
 from sagaproof._model.claim import Claim
 from sagaproof._model.fault import Fault
 from sagaproof._model.point import Point
+from sagaproof._sandbox.asyncio_compat import running_task
 from sagaproof._world.world import World
 
 
@@ -68,7 +69,7 @@ class Actor:
 
     def is_root_caller(self) -> bool:
         """Return whether the caller is the saga itself, and not a task that it has started."""
-        return self._root is None or _current_task() is self._root
+        return self._root is None or running_task() is self._root
 
     def is_root_loop(self, loop: object) -> bool:
         """Return whether the saga is running in this event loop."""
@@ -80,7 +81,7 @@ class Actor:
             return
         if self.on_cancel is not None:
             self.on_cancel()
-        elif _current_task() is None:
+        elif running_task() is None:
             self._root.get_loop().call_soon_threadsafe(self._root.cancel)
         else:
             self._root.cancel()
@@ -106,10 +107,3 @@ class Actor:
         self.storage.was_damaged = state.was_damaged
         self.storage.error_at = state.store_error_at
         self.escalation_failed = state.escalation_failed
-
-
-def _current_task() -> asyncio.Task[object] | None:
-    try:
-        return asyncio.current_task()
-    except RuntimeError:  # a thread without a loop
-        return None

@@ -104,7 +104,6 @@ class Gate:
         *,
         hooks: Hooks = _NO_HOOKS,
         calls_max: int = 500,
-        sites: bool = True,
     ) -> None:
         self.world = world
         self.plan = plan
@@ -118,7 +117,6 @@ class Gate:
         self.mock_errors: list[str] = []
         """Exceptions of mocks and wrapped functions that look like programming errors."""
         self._calls_max = calls_max
-        self._sites = sites
         self._injector = Injector(plan)
         self._has_faults = bool(plan) or hooks.live is not None
         self._early = {injection.point for injection in plan if FAULTS[injection.fault].is_early}
@@ -285,7 +283,7 @@ class Gate:
         taken, site = None, ""
         if is_taken:
             taken = option
-            if preempts and self._sites:
+            if preempts:
                 site = caller_site()
         # A choice that is not taken is logged too: that is how the search learns of it.
         self.world.log.append(Choice(self.world.clock.elapsed, point, option, taken, preempts, site))
@@ -331,7 +329,7 @@ class Gate:
             before = None
             if fault is not None and fault.harm is not None:
                 before = store.before()  # to damage a record, the store needs its state before the write
-            write = Write(point, record, fault, caller_site() if self._sites else "", store, before)
+            write = Write(point, record, fault, caller_site(), store, before)
         # Another process runs during the pause, and its calls need the lock.
         if fault is not None and fault.pauses and self.hooks.on_pause is not None:
             self.hooks.on_pause(point)
@@ -464,7 +462,7 @@ class Gate:
         fault = None
         if self._has_faults:
             fault = self._injector.fault_at(point, operation, logical, clock.elapsed)
-        places = caller_places(_FRAMES_TO_CALLER) if self._sites else ()
+        places = caller_places(_FRAMES_TO_CALLER)
         site, callers = site_of(places), places[2:]
         activity = ""
         attempt = current_attempt.get()

@@ -49,34 +49,28 @@ _in_flight: Final[list[_Forward]] = []
 
 def forward(send: Send, request: Request) -> Response | Failure:
     """Call `send` with interception suspended. Raises `NotMocked` if no mock or loopback server is there."""
-    state = _Forward(request.target.host)
-    token = _current.set(state)
-    _in_flight.append(state)
-    try:
-        outcome = send(request)
-    except Exception as error:
-        if state.refused or _means_unmocked(error) or _means_unmocked(error.__cause__):
-            raise NotMocked(str(request.target)) from error
-        raise
-    finally:
-        _in_flight.remove(state)
-        _current.reset(token)
+    with unintercepted(request.target.host) as state:
+        try:
+            outcome = send(request)
+        except Exception as error:
+            if state.refused or _means_unmocked(error) or _means_unmocked(error.__cause__):
+                raise NotMocked(str(request.target)) from error
+            raise
     if state.refused:
         raise NotMocked(str(request.target))
     return outcome
 
 
 @contextmanager
-def unintercepted() -> Iterator[None]:
+def unintercepted(host: str = "") -> Iterator[_Forward]:
     """Let the code inside reach the user's mocks directly, and no other machine, as a backend does."""
-    state = _Forward("")
-    token = _current.set(state)
+    state = _Forward(host)
     _in_flight.append(state)
     try:
-        yield
+        with _current.set(state):
+            yield state
     finally:
         _in_flight.remove(state)
-        _current.reset(token)
 
 
 def _means_unmocked(error: BaseException | None) -> bool:

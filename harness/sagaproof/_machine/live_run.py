@@ -296,7 +296,7 @@ class LiveRun:
             self._is_final = self.was_cut_short = True
             return
         self.progress = progress
-        with self._trials.runner.suspended():
+        with self._trials.runner.env.suspended():
             self._function.suspend()
 
     def note_offer(self, tools: Offer) -> None:

@@ -96,7 +96,7 @@ class Prober:
             self.errors[self._last_tool] = error
         finally:
             run.abandon()
-            self._trials.runner.forget_leaks()
+            self._trials.runner.env.forget_leaks()
 
     def repair_responses(self) -> list[str]:
         """After a run, learn from the calls that failed on a response. Return the tools to call again."""
@@ -138,7 +138,7 @@ class Prober:
             if isinstance(error := runner.world.state.error, UnusableResponse):
                 failed = Call(tool, args, earlier, must_write=bool(self._is_write(tool)))
                 self._learner.note_failure(failed, self._served[served:], str(error))
-        if runner.has_leaked or isinstance(runner.world.state.error, NotModelled):
+        if runner.env.has_leaked or isinstance(runner.world.state.error, NotModelled):
             if Applied in map(type, runner.world.state.log[logged:]):
                 self.writers.add(tool)
             run.finish()  # raises, before a later call could be blamed

@@ -1,7 +1,7 @@
 """Example budgets for each Hypothesis profile, and the switch that runs saved examples only."""
 
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Mapping
+from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from typing import Any, Final
 
@@ -57,11 +57,6 @@ def is_saved_only() -> bool:
     return _SAVED.get()
 
 
-@contextmanager
-def saved_only() -> Iterator[None]:
+def saved_only() -> AbstractContextManager[object]:
     """Draw nothing new inside."""
-    token = _SAVED.set(True)
-    try:
-        yield
-    finally:
-        _SAVED.reset(token)
+    return _SAVED.set(True)

@@ -93,7 +93,7 @@ class SystematicRuns:
 
     def _in_workers(self, runs: Sequence[Run]) -> Generator[History | None]:
         trials = self._trials
-        if trials.runner.shares_database:
+        if trials.runner.env.databases.is_shared:
             self._stay_local("all runs share one database")
             return
         scripts = {repr(run.script): run.script for run in runs}
@@ -107,7 +107,7 @@ class SystematicRuns:
         try:
             with closing(pool_for(worker, trials.runner.note)) as pool:
                 for batch in pool.make(runs):
-                    trials.runner.merge_notes(batch.notes)
+                    trials.runner.env.merge_notes(batch.notes)
                     self._runs_in_workers += batch.runs
                     yield from batch.histories
                     if not self.runs_left:

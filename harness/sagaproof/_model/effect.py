@@ -76,6 +76,11 @@ class Effect(NamedTuple):
     replaces: tuple[str, ...] = ()
 
     @property
+    def is_lasting_step(self) -> bool:
+        """Whether the saga made it going forward, and it stays unless it is undone."""
+        return self.undoes is None and self.cls >= EffectClass.REVERSIBLE and not self.environment
+
+    @property
     def full(self) -> str:
         """The qualified name of the operation, such as `billing.issue_credit`."""
         return f"{self.system}.{self.operation}"

@@ -8,8 +8,9 @@ that were not compensated, and `residue` has those of them that need attention. 
 import copy
 from collections import Counter
 from collections.abc import Hashable, Iterator, Mapping
+from dataclasses import KW_ONLY, dataclass, fields
 from functools import cached_property
-from typing import Any
+from typing import Any, Final
 
 from sagaproof._model.changes import Field, FieldWrite, field_changes
 from sagaproof._model.claim import Claim, Ending
@@ -56,6 +57,12 @@ from sagaproof._words import makes_final
 __all__ = ["Arrival", "Call", "History", "amended"]
 
 
+_NOT_IN_BARE: Final = frozenset(
+    {"twin", "serial", "other_classes", "has_all_classes", "is_aborted", "inner_loop", "fallbacks"}
+)
+
+
+@dataclass(eq=False, repr=False)
 class History:
     """The events of one script under one plan.
 
@@ -72,16 +79,35 @@ class History:
     history of one of these sagas, `saga` is its number.
     """
 
-    is_aborted = False
+    script: Script
+    plan: Plan
+    events: list[Event]
+    _: KW_ONLY
+    operations: Mapping[str, Operation]
+    tables: Mapping[tuple[str, str], TableInfo]
+    injected: Mapping[Injection, int]
+    twin: History | None = None
+    crash_state: Hashable = None
+    killed: bool = False
+    dated: bool = True
+    timed: bool = True
+    logs: tuple[Logged, ...] = ()
+    accepted: frozenset[int] = frozenset()
+    serial: tuple[History, ...] = ()
+    saga: int = 0
+    said_anyway: Mapping[int, Counter[str]] = frozendict()
+    rollback_error: str = ""
+
+    is_aborted: bool = False
     """Whether the run proves nothing: a machine's request is not modelled, or a read was skipped."""
 
-    is_part = False
+    is_part: bool = False
     """Whether it is cut out of a larger run, in which other work may have drawn ids from a database."""
 
     returned: frozenset[tuple[str, str]] = frozenset()
     """The values in the result of a saga with a loop, each with the names of the fields that lead to it."""
 
-    skips_failed_items = False
+    skips_failed_items: bool = False
     """Whether a call has failed in or after a loop in which the saga is known to skip items that fail."""
 
     inner_loop: frozenset[Hashable] = frozenset()
@@ -93,73 +119,16 @@ class History:
     other_classes: tuple[History, ...] = ()
     """The runs of this plan in which a mock raises other classes of exception, since its own is a guess."""
 
-    has_all_classes = False
+    has_all_classes: bool = False
     """Whether one of these runs, or this one, is as the real client would make it."""
 
     fallbacks: tuple[tuple[str, str], ...] = ()
     """The pairs of `fallbacks=`. Only the view of the checks has any."""
 
-    def __init__(
-        self,
-        script: Script,
-        plan: Plan,
-        events: list[Event],
-        *,
-        operations: Mapping[str, Operation],
-        tables: Mapping[tuple[str, str], TableInfo],
-        injected: Mapping[Injection, int],
-        twin: History | None = None,
-        crash_state: Hashable = None,
-        killed: bool = False,
-        dated: bool = True,
-        timed: bool = True,
-        logs: tuple[Logged, ...] = (),
-        accepted: frozenset[int] = frozenset(),
-        serial: tuple[History, ...] = (),
-        saga: int = 0,
-        said_anyway: Mapping[int, Counter[str]] | None = None,
-        rollback_error: str = "",
-    ) -> None:
-        self.script = script
-        self.plan = plan
-        self.events = events
-        self.operations = operations
-        self.tables = tables
-        self.injected = injected
-        self.twin = twin
-        self.crash_state = crash_state
-        self.killed = killed
-        self.dated = dated
-        self.timed = timed
-        self.logs = logs
-        self.accepted = accepted
-        self.serial = serial
-        self.saga = saga
-        self.said_anyway = said_anyway or {}
-        self.rollback_error = rollback_error
-
     def bare(self) -> History:
         """Return a copy without cached views and without the runs to compare it with."""
-        bare = History(
-            self.script,
-            self.plan,
-            self.events,
-            operations=self.operations,
-            tables=self.tables,
-            injected=self.injected,
-            crash_state=self.crash_state,
-            killed=self.killed,
-            dated=self.dated,
-            timed=self.timed,
-            logs=self.logs,
-            accepted=self.accepted,
-            saga=self.saga,
-            said_anyway=self.said_anyway,
-            rollback_error=self.rollback_error,
-        )
-        bare.is_part, bare.returned = self.is_part, self.returned
-        bare.skips_failed_items, bare.remarks = self.skips_failed_items, self.remarks
-        return bare
+        kept = {one.name: getattr(self, one.name) for one in fields(History) if one.name not in _NOT_IN_BARE}
+        return History(**kept)
 
     @cached_property
     def index(self) -> Index:

@@ -2,7 +2,7 @@
 
 import hashlib
 import os
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Mapping
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
@@ -10,25 +10,9 @@ from typing import Final
 from sagaproof._input import REPORT_BYTES_MAX, read_text
 from sagaproof._report.json_file import as_json, from_json
 from sagaproof._report.schema import Report
-from sagaproof.errors import UsageError, suggest
+from sagaproof.errors import UsageError
 lazy from sagaproof._report.html.page import as_html
 lazy from sagaproof._report.text.console import as_text
-
-
-def _as_html(report: Report) -> str:
-    return as_html(report)
-
-
-def _as_text(report: Report) -> str:
-    return as_text(report)
-
-
-_RENDERERS: Final[Mapping[str, tuple[str, Callable[[Report], str]]]] = {
-    "json": ("report.json", as_json),
-    "html": ("report.html", _as_html),
-    "text": ("console.txt", _as_text),
-}
-FORMATS: Final = tuple(_RENDERERS)
 
 _ANOTHER_FOLDER: Final = "Choose another folder, or make this one writable."
 _SUFFIX = ".part.json"
@@ -36,18 +20,17 @@ _BYTES_MAX: Final = 1024 * 1024
 """GitHub does not show a larger step summary."""
 
 
-def write_reports(report: Report, folder: Path, formats: Iterable[str] = FORMATS) -> list[Path]:
-    """Write the report into `folder`, creating it, and return the paths in the order of `formats`.
+def write_reports(report: Report, folder: Path) -> list[Path]:
+    """Write the report into `folder`, creating it, and return the paths of its JSON, HTML and text.
 
-    All formats are rendered before any file is replaced. Raises `UsageError` for an unknown format or an
-    unwritable folder, leaving existing files unchanged.
+    All formats are rendered before any file is replaced. Raises `UsageError` for an unwritable folder,
+    leaving existing files unchanged.
     """
-    texts: dict[Path, str] = {}
-    for name in formats:
-        if name not in _RENDERERS:
-            raise UsageError(f"there is no format {name!r}", advice=suggest(name, FORMATS))
-        file, make = _RENDERERS[name]
-        texts[folder / file] = make(report)
+    texts = {
+        folder / "report.json": as_json(report),
+        folder / "report.html": as_html(report),
+        folder / "console.txt": as_text(report),
+    }
     write_atomically(texts)
     return list(texts)
 

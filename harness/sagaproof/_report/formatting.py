@@ -3,7 +3,7 @@
 import json
 import os
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from enum import Enum
 from functools import lru_cache
 from math import isfinite
@@ -65,6 +65,11 @@ def one_line(text: str) -> str:
 def round_time(seconds: float) -> float:
     """Round away floating-point noise in virtual time."""
     return round(seconds, 6)
+
+
+def listed(names: Sequence[str]) -> str:
+    """Return `a`, `a and b` or `a, b and c`."""
+    return " and ".join(filter(None, (", ".join(names[:-1]), *names[-1:])))
 
 
 def plural(count: int, noun: str) -> str:
@@ -138,5 +143,5 @@ def group_by_message(messages: Iterable[tuple[str, str]]) -> list[tuple[str, str
 
 def _names(names: list[str]) -> str:
     if len(names) <= _NAMES_MAX:
-        return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
+        return listed(names)
     return f"{', '.join(names[: _NAMES_MAX - 1])} and {len(names) - _NAMES_MAX + 1} more"

@@ -9,6 +9,7 @@ from sagaproof._problems.advice import OPERATIONS
 from sagaproof._problems.identity import Accepted, Symptom
 from sagaproof._report.check_docs import fix_of
 from sagaproof._report.findings import finding_key, is_new
+from sagaproof._report.formatting import listed
 from sagaproof._report.schema import (
     FindingPart,
     OccurrencePart,
@@ -164,7 +165,7 @@ def _listed(names: Sequence[str]) -> str:
     names = list(dict.fromkeys(names))
     if len(names) > _NAMES_MAX:
         names = [*names[: _NAMES_MAX - 1], f"{len(names) - _NAMES_MAX + 1} other operations"]
-    return " and ".join(filter(None, (", ".join(names[:-1]), *names[-1:])))
+    return listed(names)
 
 
 def _ranked(problems: Iterable[ProblemPart]) -> tuple[ProblemPart, ...]:

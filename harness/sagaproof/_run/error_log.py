@@ -76,11 +76,8 @@ class ErrorLog:
                 escalate_by_log(self._world, self._text(entry.message))
             elif self.keeps_errors:
                 self._keep(entry)
-        token = _is_emitting.set(True)
-        try:
+        with _is_emitting.set(True):
             return pass_on()
-        finally:
-            _is_emitting.reset(token)
 
     def _keep(self, entry: Entry) -> None:
         is_error = entry.level >= logging.ERROR

@@ -1,6 +1,5 @@
 """Find the arguments of a function whose parameters name the fixtures of its test."""
 
-import inspect
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
@@ -54,9 +53,3 @@ def named_arguments(
                 advice=f"Besides fixtures, it can take {' and '.join(given)}. {error.advice}",
             ) from None
     return arguments
-
-
-def place_of(function: Callable[..., Any]) -> str:
-    """Return the file and the line at which a function is defined, if they are known."""
-    code = getattr(inspect.unwrap(function), "__code__", None)
-    return "" if code is None else f"{code.co_filename}:{code.co_firstlineno}"

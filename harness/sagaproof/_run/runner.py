@@ -1,7 +1,7 @@
 """Run a script under a plan in a fresh world, and return the history."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext
 from functools import partial
 from typing import Final, Self
 
@@ -10,7 +10,6 @@ from sagaproof._drivers.protocol import Driver
 from sagaproof._inject.events import NO_SENDER
 from sagaproof._inject.gate import Hooks
 from sagaproof._inject.live import Live
-from sagaproof._intercept.unobserved import UnobservedCall
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import AtPoint, HandlerReturned, Rested, Together
 from sagaproof._model.fault import Observed
@@ -18,7 +17,6 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.interleaving import serial_plans
 from sagaproof._model.loops import has_repeated_write
-from sagaproof._model.notice import Notice
 from sagaproof._model.plan import EMPTY, Injection, Plan
 from sagaproof._model.script import Script
 from sagaproof._model.updates.judge import judged
@@ -26,7 +24,7 @@ from sagaproof._run.control_runs import ControlRuns
 from sagaproof._run.crash.real_crash import RealCrash
 from sagaproof._run.drive import ReadClaim
 from sagaproof._run.effective_script import FaultFreeRuns
-from sagaproof._run.environment import Environment, Limits, Notes, Observer
+from sagaproof._run.environment import Environment, Limits, Observer
 from sagaproof._run.exception_classes import ExceptionClasses, PlanNotReached
 from sagaproof._run.failed_items import FailedItems
 from sagaproof._run.held_twins import HeldTwins
@@ -72,7 +70,6 @@ class Runner:
         limits: Limits = _LIMITS,
         hosts: Mapping[str, tuple[str, ...]] | None = None,
         allow_hosts: Iterable[str] = (),
-        sites: bool = True,
         real: bool = False,
         host: HostedTest | None = None,
         observer: Observer | None = None,
@@ -87,16 +84,16 @@ class Runner:
         self._invariants = tuple(by_name(one, fixtures) for one in invariants)
         self._turn_invariants = tuple(by_name(one, fixtures) for one in turn_invariants)
         self._state = None if state is None else StateFunction(state, fixtures, has_real_crashes=real)
-        self._sites = sites
         self._observer = observer
-        self._env = Environment(world, limits, hosts, allow_hosts, observer)
+        self.env = Environment(world, limits, hosts, allow_hosts, observer)
+        """What surrounds the runs. It has their notes and leaks."""
         self._fault_free_runs = FaultFreeRuns()
         self._usual_results = UsualResults()
         self._classes = ExceptionClasses()
         self._control_runs = ControlRuns(self.run, self._run_varied, self._classes.variant)
         self.failed_items = FailedItems(self.run)
         self._held_twins = HeldTwins(self.run)
-        self._real = RealCrash(self._env) if real else None
+        self._real = RealCrash(self.env) if real else None
         self._host = host
         self._test_data = SeededData()
         self._test_data.is_enabled = self.has_observed_services  # only samples show whether that works
@@ -107,19 +104,19 @@ class Runner:
         self._serial: dict[str, tuple[History, ...]] = {}
         """The serial runs of each script that calls `world.together`. They are made when first needed."""
         self._skew_s = self._lag_s = 0.0
-        if real and self._env.databases.all:
+        if real and self.env.databases.all:
             raise UsageError(
                 'crash="real" does not work with database()',
                 advice='Open connections do not survive a fork. Use crash="simulated".',
             )
-        if real and (self._env.dispatcher.observed or (host is not None and host.is_strict)):
+        if real and (self.env.dispatcher.observed or (host is not None and host.is_strict)):
             raise UsageError(
                 'crash="real" does not work with saga= or observed services',
                 advice='The state of mocks would die with the process. Use crash="simulated".',
             )
 
     def __enter__(self) -> Self:
-        self._env.__enter__()
+        self.env.__enter__()
         try:
             if self._host is not None:
                 self._prepare(self._host)
@@ -129,91 +126,36 @@ class Runner:
         return self
 
     def __exit__(self, *exc_info: object) -> None:
-        self._env.__exit__(*exc_info)
+        self.env.__exit__(*exc_info)
 
     def _prepare(self, host: HostedTest) -> None:
         __tracebackhide__ = True
-        for system in self._env.dispatcher.observed:
+        for system in self.env.dispatcher.observed:
             system.fixture_value = host.runs.fixture
-        self._env.dispatcher.scope = host.scope
+        self.env.dispatcher.scope = host.scope
         host.world = self.world
-        host.around_body = partial(self._env.databases.in_test, self.world, host.runs.fixture)
+        host.around_body = partial(self.env.databases.in_test, self.world, host.runs.fixture)
         self._reset(Script("set-up"), EMPTY)
         try:
-            with self._env.ctrl_c.kept(), self._env.setting_up():
-                host.prepare(self._env.adopt_thread)
+            with self.env.ctrl_c.kept(), self.env.setting_up():
+                host.prepare(self.env.adopt_thread)
         finally:
-            self._env.raise_leak()
+            self.env.raise_leak()
             if isinstance(error := self.world.state.error, NotModelled):
                 raise error from None  # instead of the error in which an SDK has wrapped it
 
-    def watch_logs(self, *, keep_errors: bool) -> None:
-        """Add the cases that the saga logs to later histories, and with `keep_errors` its other errors."""
-        self._env.watch_logs(keep_errors=keep_errors)
-
-    def keep_logged_errors(self, *, keep: bool) -> None:
-        """Change `keep_errors` of `watch_logs`, for runs at another level."""
-        self._env.error_log.keeps_errors = keep
-
-    def notices(self) -> list[Notice]:
-        """Return what the user should know about the runs so far, although no check judges it."""
-        return self._env.notices()
-
     def note(self, text: str, gap: str = "") -> None:
         """Add a note for the user. `gap` names what was not checked."""
-        self._env.note(text, gap)
+        self.env.note(text, gap)
 
     @property
     def has_observed_services(self) -> bool:
         """Whether calls reach the user's own mocks, whose varying fields are learned by sampling."""
-        return bool(self._env.dispatcher.observed or self._env.databases.all)
-
-    @property
-    def has_used_database(self) -> bool:
-        """Whether the saga of the last run sent a statement to a declared database."""
-        return self._env.databases.is_used
-
-    @property
-    def shares_database(self) -> bool:
-        """Whether all runs use the same database, so that they cannot be made in parallel."""
-        return self._env.databases.is_shared
-
-    @property
-    def has_leaked(self) -> bool:
-        """Whether a run has tried to reach a real host. It raises `LeakError` when it ends."""
-        return self._env.has_leaked
-
-    def forget_leaks(self) -> None:
-        """Let further runs take place after a `LeakError`."""
-        self._env.forget_leaks()
-
-    def unobserved_calls(self) -> list[UnobservedCall]:
-        """Return the calls of the saga that no declaration covers."""
-        return self._env.dispatcher.unobserved.found()
-
-    def handwritten_fakes(self) -> list[str]:
-        """Return the test's names for the objects of its own classes."""
-        return self._env.dispatcher.unobserved.fakes or []
-
-    def unchecked(self) -> list[Notice]:
-        """Return a notice for each thing that happened without being checked."""
-        return self._env.unchecked()
+        return bool(self.env.dispatcher.observed or self.env.databases.all)
 
     def watching_bypasses(self) -> Bypasses:
         """Return a context in which writes that are not intercepted are reported."""
-        return Bypasses(self._env.note, self._env.databases.is_declared, self._env.is_in_saga)
-
-    def export_notes(self) -> Notes:
-        """Return the notes of this process, for `merge_notes` in another one."""
-        return self._env.export_notes()
-
-    def merge_notes(self, notes: Notes) -> None:
-        """Add the notes of a runner in another process."""
-        self._env.merge_notes(notes)
-
-    def begin_in_fork(self) -> None:
-        """Continue in a process that was forked after this runner was entered."""
-        self._env.begin_in_fork()
+        return Bypasses(self.env.note, self.env.databases.is_declared, self.env.is_in_saga)
 
     @property
     def killed(self) -> int:
@@ -223,11 +165,11 @@ class Runner:
     @contextmanager
     def show_output(self) -> Iterator[None]:
         """Show what the saga prints and logs. A campaign suppresses that by default."""
-        before, self._env.quiet.show_output = self._env.quiet.show_output, True
+        before, self.env.quiet.show_output = self.env.quiet.show_output, True
         try:
             yield
         finally:
-            self._env.quiet.show_output = before
+            self.env.quiet.show_output = before
 
     def keep_output(self) -> None:
         """Have a test with fixtures report the output of the last run, whatever runs follow."""
@@ -253,7 +195,7 @@ class Runner:
         except StaleConversation:
             self.use_new_conversation_ids()
             history = self._run(script, plan, fault_free)
-        if self._env.has_new_conversation_ids and not plan and not history.is_aborted:
+        if self.env.has_new_conversation_ids and not plan and not history.is_aborted:
             tools = {call.tool for call in script.every_call()}
             if not tools <= self._repeatable_tools:
                 require_same_requests(history, self._run(script, plan, fault_free))
@@ -263,7 +205,7 @@ class Runner:
     @contextmanager
     def _varied(self) -> Iterator[None]:
         """Give the runs inside another time and other random values."""
-        with self._env.other_randomness(), self.clock_ahead(_OTHER_TIME_S):
+        with self.env.other_randomness(), self.clock_ahead(_OTHER_TIME_S):
             yield
 
     def _run_varied(self, script: Script, plan: Plan, lag_s: float) -> History:
@@ -276,7 +218,7 @@ class Runner:
 
     def use_new_conversation_ids(self) -> None:
         """Stop seeding the ids that an agent draws before its first tool call, after `StaleConversation`."""
-        self._env.has_new_conversation_ids = True
+        self.env.has_new_conversation_ids = True
         self._sampled.clear()  # the error may have interrupted a sample
 
     def _run(self, script: Script, plan: Plan, fault_free: History | None) -> History:
@@ -284,7 +226,7 @@ class Runner:
             return judged(history, None) if fault_free is None else self.compared(history, fault_free)
 
         try:
-            if not (plan and self._env.dispatcher.observed):
+            if not (plan and self.env.dispatcher.observed):
                 return compare(self._run_plan(script, fault_free, plan))
             return self._classes.run(plan, partial(self._run_plan, script, fault_free), compare)
         except SagaproofError as error:
@@ -292,7 +234,7 @@ class Runner:
             raise
 
     def _run_plan(self, script: Script, fault_free: History | None, plan: Plan) -> History:
-        run_once, tasks = self._run_once, self._env.background_tasks
+        run_once, tasks = self._run_once, self.env.background_tasks
         history = None
         if not plan and self.has_observed_services and script.name not in self._sampled:
             self._sampled.add(script.name)
@@ -331,18 +273,18 @@ class Runner:
 
         Return both runs, and whether there is no such field, so that the second is an ordinary run.
         """
-        normalizer = self._env.dispatcher.normalizer
+        normalizer = self.env.dispatcher.normalizer
         first_values = normalizer.start_sample()
         with self._varied():
             first = self._run_once(script, self._reset(script, EMPTY), None)
         second_values = normalizer.start_sample()
-        self._env.background_tasks.has_given_up = False
+        self.env.background_tasks.has_given_up = False
         second = self._run_once(script, self._reset(script, EMPTY), None)
         return first, second, not normalizer.learn(first_values, second_values)
 
     def _run_once(self, script: Script, supervisor: Supervisor, fault_free: History | None) -> History:
         self._usual_results.begin(fault_free)
-        with self._env.ctrl_c.kept():
+        with self.env.ctrl_c.kept():
             if self._host is None:
                 history = self._run_alone(script, supervisor, fault_free)
             else:
@@ -368,10 +310,6 @@ class Runner:
         except SagaproofError as error:
             error.under(live.script.name, str(self.world.gate.plan), opaque=False)
             raise
-
-    def suspended(self) -> AbstractContextManager[None]:
-        """Return a context for the time that a live run spends waiting for its next turn."""
-        return self._env.suspended()
 
     def compared(self, history: History, fault_free: History) -> History:
         """Return a history with the run to compare it with, given the fault-free run of its script."""
@@ -402,12 +340,12 @@ class Runner:
         )
         real = self._real if self._kills(plan) else None
         supervisor = Supervisor(
-            self._env, self.driver, script, plan, claim=self._claim, hooks=hooks, sites=self._sites, real=real
+            self.env, self.driver, script, plan, claim=self._claim, hooks=hooks, real=real
         )
         self.world.begin(supervisor.gate)
         self.world.clock.skew, self.world.clock.lag = self._skew_s, self._lag_s
-        self._env.journals.begin()
-        self._env.error_log.take()
+        self.env.journals.begin()
+        self.env.error_log.take()
         return supervisor
 
     def _kills(self, plan: Plan) -> bool:
@@ -436,35 +374,35 @@ class Runner:
 
         gate.disable_faults()
         try:
-            with self._env.setting_up(), self._test_data.seeded():
+            with self.env.setting_up(), self._test_data.seeded():
                 host.run(saga, fault_free=not gate.plan)
         finally:
-            self._env.raise_leak()
+            self.env.raise_leak()
         for note in host.notes:
-            self._env.note(note)
+            self.env.note(note)
         return histories[0]
 
     def _run_alone(self, script: Script, supervisor: Supervisor, fault_free: History | None) -> History:
         if self.unmodelled is not None:
             self.unmodelled.begin_run()
         try:
-            with self._env.databases.in_test(self.world, None):
+            with self.env.databases.in_test(self.world, None):
                 return self._run_saga(script, supervisor, fault_free)
         except SagaproofError:  # after an unmodelled request, any error but a leak may be its consequence
             if self.unmodelled is None or not self.unmodelled.collect():
                 raise
         supervisor.gate.close("called after its run had ended")
-        self._env.raise_leak()
+        self.env.raise_leak()
         return self._aborted(script, supervisor.gate.plan)
 
     def _aborted(self, script: Script, plan: Plan) -> History:
         state = self.world.state
-        history = History(script, plan, [], operations=state.operations, tables=state.tables, injected={})
-        history.is_aborted = True
-        return history
+        return History(
+            script, plan, [], operations=state.operations, tables=state.tables, injected={}, is_aborted=True
+        )
 
     def _run_saga(self, script: Script, supervisor: Supervisor, fault_free: History | None) -> History:
-        world, gate, host, env = self.world, supervisor.gate, self._host, self._env
+        world, gate, host, env = self.world, supervisor.gate, self._host, self.env
         self.runs += 1
         state, kills = world.state, self._kills(gate.plan)
         strict, entry = (False, None) if host is None else (host.is_strict, host.address)

@@ -10,7 +10,8 @@ from sagaproof._intercept.forwarding import unintercepted
 from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.event import Applied, StateChanged, Wrote
 from sagaproof._model.state_snapshots import Incomparable, shifts, snapshot
-from sagaproof._run.named_arguments import Fixtures, named_arguments, place_of, required_names
+from sagaproof._run.named_arguments import Fixtures, named_arguments, required_names
+from sagaproof._sandbox.call_sites import defined_at
 from sagaproof.errors import UsageError
 
 _UNREAD: Final[object] = sentinel("_UNREAD")
@@ -30,7 +31,7 @@ class StateFunction:
         if has_real_crashes and self.names != ("world",):
             raise UsageError(
                 'crash="real" works only with a state= that takes just the world',
-                where=place_of(function),
+                where=defined_at(function),
                 advice='Any other state would die with the process. Use crash="simulated".',
             )
         code = getattr(function, "__code__", None)
@@ -152,4 +153,4 @@ class _StateReader:
             self._reading_thread = None
 
     def _usage_error(self, what: str, advice: str) -> UsageError:
-        return UsageError(what, where=place_of(self._state.function), advice=advice)
+        return UsageError(what, where=defined_at(self._state.function), advice=advice)

@@ -62,7 +62,6 @@ class Supervisor:
         *,
         claim: ReadClaim,
         hooks: Hooks,
-        sites: bool,
         real: RealCrash | None,
     ) -> None:
         self._env = environment
@@ -81,8 +80,7 @@ class Supervisor:
             set_up=environment.preparing_agent,
             note=environment.note,
         )
-        calls_max = environment.limits.calls_max
-        self.gate = Gate(self._world.state, plan, hooks=hooks, calls_max=calls_max, sites=sites)
+        self.gate = Gate(self._world.state, plan, hooks=hooks, calls_max=environment.limits.calls_max)
         self._actor = self.gate.actor
         self._redelivers = getattr(driver, "redeliver", None) is not None
         self._recovers = getattr(driver, "recovers", driver.restarts)

@@ -48,6 +48,11 @@ def running_loop() -> asyncio.AbstractEventLoop | None:
     return loop
 
 
+def running_task() -> asyncio.Task[Any] | None:
+    """Return the current task, or None in a callback and in a thread without a loop."""
+    return None if running_loop() is None else asyncio.current_task()
+
+
 def _set_current_task(loop: asyncio.AbstractEventLoop, task: asyncio.Task[Any] | None) -> None:
     require(asyncio.tasks, "_swap_current_task")(loop, task)
 

@@ -1,16 +1,19 @@
 """Locate the user's code in a stack or a task: the site of a call, a hang or a wait."""
 
+import ast
 import asyncio
+import inspect
 import linecache
 import os
 import sys
 import sysconfig
-from collections.abc import Iterator, Sequence
+import warnings
+from collections.abc import Callable, Iterator, Sequence
 from functools import lru_cache
 from io import FileIO
 from os.path import normpath
 from pathlib import Path
-from types import FrameType
+from types import CodeType, FrameType
 from typing import Any, Final
 
 from greenlet import getcurrent
@@ -146,9 +149,32 @@ def source_of(filename: str) -> str | bytes:
         return ""
 
 
+def tree_of(source: str | bytes) -> ast.Module:
+    """Parse the user's source. The tree is empty if the file has become invalid since it was imported."""
+    try:
+        with warnings.catch_warnings(action="ignore"):  # about invalid escapes, for example
+            return ast.parse(source)
+    except SyntaxError, ValueError:
+        return ast.Module([], [])
+
+
+def names_in(code: CodeType) -> Iterator[str]:
+    """Yield the global names and attributes that a function and its inner functions use."""
+    yield from code.co_names
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from names_in(constant)
+
+
 def place(frame: FrameType) -> str:
     """`file:line` of a frame."""
     return f"{frame.f_code.co_filename}:{frame.f_lineno}"
+
+
+def defined_at(function: Callable[..., Any]) -> str:
+    """`file:line` at which a function or a method is defined, if that is known."""
+    code = getattr(inspect.unwrap(function), "__code__", None)
+    return "" if code is None else f"{code.co_filename}:{code.co_firstlineno}"
 
 
 def stacks() -> dict[int, FrameType]:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
 from sagaproof._sandbox import real_time
-from sagaproof._sandbox.call_sites import site_of_frame, stacks
+from sagaproof._sandbox.call_sites import defined_at, site_of_frame, stacks
 from sagaproof._sandbox.cpu_time import CpuAwareStopwatch
 from sagaproof._sandbox.idle_threads import is_available_worker, is_idle
 from sagaproof._sandbox.thread_pools import jobs_about_to_start, used_workers
@@ -74,9 +74,4 @@ def _described(thread: threading.Thread) -> Straggler:
     if _GIVEN_NAME.fullmatch(name):  # default names differ between runs
         name = getattr(target, "__qualname__", type(thread).__qualname__)
     frame = stacks().get(thread.ident or 0)
-    return Straggler(name, _defined_at(target), "" if frame is None else site_of_frame(frame))
-
-
-def _defined_at(target: Callable[..., Any]) -> str:
-    code = getattr(getattr(target, "__func__", target), "__code__", None)
-    return "" if code is None else f"{code.co_filename}:{code.co_firstlineno}"
+    return Straggler(name, defined_at(target), "" if frame is None else site_of_frame(frame))

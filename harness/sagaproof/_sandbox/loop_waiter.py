@@ -41,12 +41,11 @@ class LoopWaiter(ABC):
     """Takes over the blocking `select` calls of one selector event loop.
 
     Time does not jump while the loop awaits executor work, or while a loop in another thread has an earlier
-    timer. Open sockets, busy threads and aiosqlite queries delay each jump by up to `grace_s` real seconds.
+    timer. Open sockets, busy threads and aiosqlite queries delay each jump by up to `GRACE_S` real seconds.
     """
 
-    def __init__(self, loop: Any, grace_s: float = GRACE_S) -> None:
+    def __init__(self, loop: Any) -> None:
         self._loop = loop
-        self._grace_s = grace_s
         self._leads = True
         """Whether the run is waiting for this loop, so that its timers are a reason to advance the clock."""
         self._queries: set[asyncio.Future[Any]] = set()
@@ -233,7 +232,7 @@ class LoopWaiter(ABC):
             else:
                 busy = busy or waiter._has_callbacks() or waiter._has_io()  # noqa: SLF001
         if busy:
-            return math.inf if timeout is None else min(timeout, self._grace_s)
+            return math.inf if timeout is None else min(timeout, GRACE_S)
         return _HANDOVER_S if others else 0.0
 
 

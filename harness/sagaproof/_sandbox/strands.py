@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 from weakref import WeakKeyDictionary, ref
 
 from sagaproof._sandbox.active_run import run_of_thread
-from sagaproof._sandbox.asyncio_compat import is_waited_for, running_loop
+from sagaproof._sandbox.asyncio_compat import is_waited_for, running_task
 from sagaproof._sandbox.call_sites import frames_of
 
 _ticks: Final = itertools.count()
@@ -78,7 +78,7 @@ class Moment(NamedTuple):
 
 
 def _current() -> Strand | None:
-    task = None if running_loop() is None else asyncio.current_task()
+    task = running_task()
     strand: Strand | None = (task and _of_tasks.get(task)) or getattr(_local, "strand", None)
     if strand is not None:
         return strand

@@ -18,7 +18,7 @@ from sagaproof._sandbox.call_sites import is_foreign, site_of_task, sites_of_loo
 from sagaproof._sandbox.greenlet_bridge import wait
 from sagaproof._sandbox.idle_threads import busy_threads
 from sagaproof._sandbox.interrupts import ProcessDied, SagaStopped
-from sagaproof._sandbox.loop_waiter import GRACE_S, LoopWaiter, too_long
+from sagaproof._sandbox.loop_waiter import LoopWaiter, too_long
 from sagaproof._world.clock import Clock
 from sagaproof.errors import UsageError
 
@@ -28,18 +28,11 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
     When idle it jumps to its next timer, calls `on_sleep` with the seconds, and raises `SagaStopped` after
     `seconds_max`. While an executor has work, it waits in real time instead. Sockets and busy threads get
-    `grace_s` real seconds before each jump. With nothing to wait for, it raises `SagaStopped` with the
+    `GRACE_S` real seconds before each jump. With nothing to wait for, it raises `SagaStopped` with the
     waiting site.
     """
 
-    def __init__(
-        self,
-        clock: Clock,
-        on_sleep: OnSleep,
-        *,
-        seconds_max: float = SECONDS_MAX,
-        grace_s: float = GRACE_S,
-    ) -> None:
+    def __init__(self, clock: Clock, on_sleep: OnSleep, *, seconds_max: float = SECONDS_MAX) -> None:
         self.seconds_max = seconds_max
         self.main: asyncio.Future[Any] | None = None
         self.stopped: SagaStopped | None = None
@@ -48,7 +41,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         self._pending_work: set[futures.Future[Any]] = set()
         super().__init__()
         # The waiter installs itself in the loop's selector, which keeps it alive.
-        _Waiter(self, clock, on_sleep, self._pending_work, grace_s)
+        _Waiter(self, clock, on_sleep, self._pending_work)
         self.set_exception_handler(_handle_exception)
 
     def time(self) -> float:
@@ -112,9 +105,8 @@ class _Waiter(LoopWaiter):
         clock: Clock,
         on_sleep: OnSleep,
         pending_work: set[futures.Future[Any]],
-        grace_s: float,
     ) -> None:
-        super().__init__(loop, grace_s)
+        super().__init__(loop)
         self._own_clock = clock
         self._on_sleep = on_sleep
         self._pending_work = pending_work

@@ -68,7 +68,7 @@ def test_placeholder():
 def skeleton_file(saga: Function) -> str:
     """Return a file with a skipped test and the commented skeleton for one saga."""
     imported, dot, method = saga.qualname.partition(".")
-    alias = unique_name(imported, {"explore", "observed", "pytest", "write"})
+    alias = f"{imported}_2" if imported in {"explore", "observed", "pytest", "write"} else imported
     return _SKELETON.format(
         module=saga.module,
         imported=imported if alias == imported else f"{imported} as {alias}",
@@ -76,13 +76,3 @@ def skeleton_file(saga: Function) -> str:
         keyword="async def" if saga.is_async else "def",
         name=saga.name,
     )
-
-
-def unique_name(name: str, taken: set[str]) -> str:
-    """Return `name`, numbered if it is taken, and add it to `taken`."""
-    unique, number = name, 1
-    while unique in taken:
-        number += 1
-        unique = f"{name}_{number}"
-    taken.add(unique)
-    return unique

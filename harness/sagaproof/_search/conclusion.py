@@ -146,7 +146,7 @@ class Conclusion:
         services = [
             one.spec for one in runner.world.state.systems.values() if isinstance(one, ObservedSystem)
         ]
-        unobserved = runner.unobserved_calls()
+        unobserved = runner.env.dispatcher.unobserved.found()
         has_no_rollback = not (facts.undos or self._campaign.findings or settings.exclude or settings.when)
         self._collector.add(
             *missed_subject(services, facts.called, unobserved, has_no_rollback=has_no_rollback)

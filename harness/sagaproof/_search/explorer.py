@@ -166,7 +166,7 @@ class Explorer:
         if collector.campaign.errors or any(self._frontier.remaining.values()):
             self._first_problem.keep_shown_suspect(collector)
         self._conclusion.conclude()
-        collector.add(*self._runner.notices())
+        collector.add(*self._runner.env.notices())
         collector.set_measurements(time.perf_counter() - began, code_of(self._runner))
         return collector.campaign
 
@@ -192,7 +192,7 @@ class Explorer:
 
     def _require_own_databases(self) -> None:
         """Make the runs in this process if workers would write to the same database."""
-        if self._runner.shares_database and not isinstance(self._executor, LocalExecutor):
+        if self._runner.env.databases.is_shared and not isinstance(self._executor, LocalExecutor):
             self._executor.close()
             self._executor = LocalExecutor(self._worker, self._evaluator)
             self._collector.note(
@@ -275,7 +275,7 @@ class Explorer:
                 if batch.statistics is not None:
                     self._evaluator.merge(batch.statistics, self._baselines[turn.script])
                 if batch.notes is not None:
-                    self._runner.merge_notes(batch.notes)
+                    self._runner.env.merge_notes(batch.notes)
                 if batch.error is not None:  # last, so that the results before the error are reported
                     raise batch.error
 
@@ -350,11 +350,11 @@ class Explorer:
             stage = replace(stage, executor="", workers=1)
         early = None if self._first_problem.found else self._early
         explorer = Explorer(self._given[0], stage, self._runner, on_progress=self._on_progress, early=early)
-        self._runner.keep_logged_errors(keep=stage.profile.is_lenient)
+        self._runner.env.error_log.keeps_errors = stage.profile.is_lenient
         try:
             return explorer.explore()
         finally:
-            self._runner.keep_logged_errors(keep=self._settings.profile.is_lenient)
+            self._runner.env.error_log.keeps_errors = self._settings.profile.is_lenient
 
     def _confirms(self, lower: Campaign) -> bool:
         """Return whether the run of a new problem of a lower level has a new problem at this level too.
@@ -401,7 +401,7 @@ class Explorer:
         if problem := describe_exception(history):
             collector.incomplete(problem)
         elif not history.calls:
-            self._idle.append((script, self._runner.has_used_database))
+            self._idle.append((script, self._runner.env.databases.is_used))
         elif problem := describe_unsuccessful(history):
             collector.note(problem)
         if unplayed := describe_unplayed(history):
@@ -419,7 +419,9 @@ class Explorer:
                 continue
             if script.calls and any(longer.calls[: len(script.calls)] == script.calls for longer in tested):
                 continue
-            has_mocks = self._runner.has_observed_services or bool(self._runner.unobserved_calls())
+            has_mocks = self._runner.has_observed_services or bool(
+                self._runner.env.dispatcher.unobserved.found()
+            )
             text = describe_idle(script, has_read=has_read, has_mocks=has_mocks)
             if has_read and tested:
                 self._runner.note(text, "read-only scripts")
@@ -453,7 +455,7 @@ class Explorer:
             collector.add(harness_error(error))
         collector.count_replay(plan, history)
         self._conclusion.conclude_replay(plan, compared=beside is not None)
-        collector.add(*self._runner.notices())
+        collector.add(*self._runner.env.notices())
         return collector.campaign
 
     def _run_for_comparison(self, script: Script, plan: Plan) -> RunResult:
@@ -495,7 +497,8 @@ def explore(
             forecasts=forecasts,
         )
         campaign = explorer.explore()
-        seen = Seen(explorer.called, runner.unobserved_calls(), runner.handwritten_fakes())
+        unobserved = runner.env.dispatcher.unobserved
+        seen = Seen(explorer.called, unobserved.found(), unobserved.fakes or [])
     if _may_lack_declarations(subject, campaign):
         has_problems = bool(campaign.findings)
         with suppress(UsageError):  # a call that cannot be declared must not cost the results

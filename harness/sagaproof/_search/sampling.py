@@ -120,7 +120,7 @@ class Sampler:
                 store.add(self._fault_free_result(history.twin))
                 histories[name, EMPTY] = history.twin
         Conclusion(self._worker, self.evaluator, self._collector, stores).conclude_sample(histories)
-        self._collector.add(*self._worker.runner.notices())
+        self._collector.add(*self._worker.runner.env.notices())
         self._collector.set_measurements(time.perf_counter() - self._began, code)
         return self._collector.campaign
 

@@ -73,17 +73,12 @@ class Subject:
 
 
 @contextmanager
-def runner_of(
-    subject: Subject,
-    settings: Settings,
-    world: WorldHandle | None = None,
-    *,
-    sites: bool = True,
-) -> Iterator[Runner]:
+def runner_of(subject: Subject, settings: Settings, world: WorldHandle | None = None) -> Iterator[Runner]:
     """Set up a runner for a subject. `world` defaults to one built from its systems and is closed on exit."""
     world = WorldHandle(subject.systems) if world is None else world
+    kind = MeasuredRunner if settings.coverage else Runner  # only the former imports coverage.py
     try:
-        with _kind(settings)(
+        with kind(
             world,
             subject.driver,
             claim=subject.claim,
@@ -94,11 +89,10 @@ def runner_of(
             limits=settings.limits,
             hosts=subject.hosts,
             allow_hosts=subject.allow_hosts,
-            sites=sites,
             real=settings.crash == "real",
             host=subject.host,
         ) as runner:
-            runner.watch_logs(keep_errors=settings.profile.is_lenient)
+            runner.env.watch_logs(keep_errors=settings.profile.is_lenient)
             runner.failed_items.may_inject = settings.may_fail_saga
             yield runner
     finally:
@@ -109,10 +103,3 @@ def code_of(runner: Runner) -> CodeFound | None:
     """Return the runner's coverage of compensation code, or None if it measures none."""
     found: Callable[[], CodeFound] | None = getattr(runner, "found", None)
     return None if found is None else found()
-
-
-def _kind(settings: Settings) -> type[Runner]:
-    """Choose the runner class, importing coverage.py only if it is needed."""
-    if not settings.coverage:
-        return Runner
-    return MeasuredRunner

@@ -81,6 +81,6 @@ def _try_draft(
                 with suppress(SagaproofError):
                     history = runner.run(script, Plan.of(Injection(point, fault)))
                     called.update(call.operation.full for call in history.calls)
-            return Seen(called, runner.unobserved_calls())
+            return Seen(called, runner.env.dispatcher.unobserved.found())
     except Exception:  # noqa: BLE001  # the test may depend on the world of its own campaign
         return None

@@ -1,5 +1,7 @@
 """Properties of crashes: before a result is stored, during compensation and during recovery."""
 
+from functools import partial
+
 from sagaproof._checks.analysis.crash import CRASHES, deaths
 from sagaproof._checks.protocol import Facts
 from sagaproof._model.event import Applied, Died, Restarted, StoreWrite, ToolRequested
@@ -27,26 +29,15 @@ def _died_at_an_undo(history: History) -> bool:
     )
 
 
-def _died_after_an_effect(history: History) -> bool:
-    """Whether a process had made an effect that is to be undone before it died."""
+def _died_after_an_effect(history: History, *, before_its_note: bool = False) -> bool:
+    """Whether a process died after an effect that is to be undone, and perhaps before any durable write."""
     made = False
     for event in history.events:
         if isinstance(event, Applied):
             made = made or (event.effect.cls >= EffectClass.REVERSIBLE and not event.late)
-        elif isinstance(event, Restarted):
-            made = False
-        elif isinstance(event, Died) and made:
-            return True
-    return False
-
-
-def _died_before_its_note(history: History) -> bool:
-    """Return whether it crashed after an effect, with no durable write in between."""
-    made = False
-    for event in history.events:
-        if isinstance(event, Applied):
-            made = made or (event.effect.cls >= EffectClass.REVERSIBLE and not event.late)
-        elif isinstance(event, Restarted) or (isinstance(event, StoreWrite) and event.kept):
+        elif isinstance(event, Restarted) or (
+            before_its_note and isinstance(event, StoreWrite) and event.kept
+        ):
             made = False
         elif isinstance(event, Died) and made:
             return True
@@ -88,7 +79,7 @@ CRASH_PROPERTIES = (
         (
             ("the process crashed", _died),
             ("after a call had taken effect", _died_after_an_effect),
-            ("before the effect was recorded", _died_before_its_note),
+            ("before the effect was recorded", partial(_died_after_an_effect, before_its_note=True)),
         ),
         _is_killed_writing,
     ),

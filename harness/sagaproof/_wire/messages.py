@@ -192,8 +192,6 @@ class Request(NamedTuple):
     timeout_s: float | None = None
     params: Mapping[str, Any] | None = None
     has_default_retries: bool = False
-    owner: object = None
-    """For a call to a mock, the real class or module that has the method, if it is known."""
     secret_params: tuple[str, ...] = ()
     """The dotted paths of the `params` that the caller treats as credentials."""
     handles: tuple[object, ...] = ()
@@ -205,11 +203,6 @@ class Request(NamedTuple):
     def url(self) -> str:
         """The absolute URL."""
         return f"{self.target.origin}{self.target.path}{'?' if self.query else ''}{self.query}"
-
-    @property
-    def is_multipart(self) -> bool:
-        """Whether the body is a multipart form."""
-        return _media_type(self.headers) == _MULTIPART
 
     def credentials(self) -> tuple[str, ...]:
         """Return the paths of the arguments that are credentials by their place, such as `key` in a URL."""

@@ -34,11 +34,6 @@ class Clock:
         """Return the services' time, in seconds since the epoch."""
         return START + self.elapsed
 
-    def wall(self) -> float:
-        """Return the saga's time, as `time.time` does in a run."""
-        self.asked = True
-        return START + self.elapsed + self.skew
-
     def begin(self) -> None:
         """Reset the clock for a new run."""
         self.elapsed = self.skew = self.skipped = self.lag = 0.0

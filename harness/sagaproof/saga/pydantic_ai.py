@@ -49,11 +49,8 @@ def run_context() -> RunContext[Any]:
 
 def _convert(adapter: Adapter, tool: Tool) -> AgentTool[Any]:
     async def call(context: RunContext[Any], /, **args: Any) -> str:
-        token = _CONTEXT.set(context)
-        try:
+        with _CONTEXT.set(context):
             return (await adapter.acall(tool.name, args, context.tool_call_id, _turn(context))).text
-        finally:
-            _CONTEXT.reset(token)
 
     return AgentTool.from_schema(call, tool.name, tool.description, tool.json_schema(), takes_ctx=True)
 

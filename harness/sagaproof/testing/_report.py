@@ -2,6 +2,7 @@
 
 from collections import Counter
 from dataclasses import dataclass
+from functools import partial
 
 from sagaproof.errors import SagaproofError
 
@@ -19,11 +20,7 @@ class ContractBroken(SagaproofError, AssertionError):
         return f"{self.rule}: {super().__str__()}"
 
     def __reduce__(self) -> tuple[object, ...]:
-        return _rebuild, (self.what, self.rule, self.where, self.advice)
-
-
-def _rebuild(what: str, rule: str, where: str, advice: str) -> ContractBroken:
-    return ContractBroken(what, rule=rule, where=where, advice=advice)
+        return partial(ContractBroken, rule=self.rule, where=self.where, advice=self.advice), (self.what,)
 
 
 @dataclass(frozen=True, slots=True)

@@ -316,7 +316,7 @@ def test_an_error_of_a_handler_without_any_fault_is_reported_once() -> None:
 
     with Runner(WorldHandle({"till": Till()}), CallableDriver(saga)) as runner:
         runner.run(OPAQUE, Plan.parse(""))
-        [message] = [notice.text for notice in runner.notices()]
+        [message] = [notice.text for notice in runner.env.notices()]
         assert_message(message, "KeyError", "'no such field'")
 
 

@@ -318,9 +318,6 @@ def test_the_place_of_a_call_is_where_the_user_made_it(under: Under) -> None:
     world = under()
     world.direct.shop.send(order="a")
     assert called(world)[0].site.rpartition(":")[0] == __file__
-    world = under(sites=False)
-    world.direct.shop.send(order="a")
-    assert called(world)[0].site == ""
 
 
 def test_calls_of_many_threads_are_each_counted_once(under: Under) -> None:

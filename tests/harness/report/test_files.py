@@ -6,7 +6,7 @@ import pytest
 from tests.messages import raises_message
 from tests.stdlib_patches import patch_for_sagaproof
 
-from sagaproof._report.files import FORMATS, merge_parts, write_atomically, write_part, write_reports
+from sagaproof._report.files import merge_parts, write_atomically, write_part, write_reports
 from sagaproof._report.json_file import from_json
 from sagaproof._report.schema import Report
 from sagaproof.errors import UsageError
@@ -21,17 +21,6 @@ def test_each_format_is_a_file(report: Report, tmp_path: Path) -> None:
     assert [path.name for path in paths] == ["report.json", "report.html", "console.txt"]
     assert names(tmp_path / "deep" / "down") == sorted(path.name for path in paths)
     assert from_json(paths[0].read_text(encoding="utf-8")) == report
-
-
-@pytest.mark.parametrize("name", FORMATS)
-def test_a_format_can_be_written_alone(report: Report, tmp_path: Path, name: str) -> None:
-    assert len(write_reports(report, tmp_path, [name])) == len(names(tmp_path)) == 1
-
-
-def test_an_unknown_format_is_refused_before_anything_is_written(report: Report, tmp_path: Path) -> None:
-    with raises_message(UsageError, "'json'"):
-        write_reports(report, tmp_path, ["html", "jsn"])
-    assert names(tmp_path) == []
 
 
 @pytest.mark.parametrize("interruption", [KeyboardInterrupt, OSError(28, "No space left on device", "x")])

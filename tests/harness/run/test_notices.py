@@ -13,7 +13,7 @@ def test_everything_unchecked_keeps_a_notice_however_many_notes_there_are():
             runner.note(f"thread {number} is still running", "unfinished threads")
         runner.note("the saga writes to a database", "database writes")
 
-        notices, unchecked = runner.notices(), runner.unchecked()
+        notices, unchecked = runner.env.notices(), runner.env.unchecked()
 
     assert unchecked == [
         Notice("unchecked", "database writes", "the saga writes to a database"),

@@ -237,7 +237,7 @@ def test_a_silent_socket_holds_time_for_a_grace_only() -> None:
             await asyncio.wait_for(asyncio.get_running_loop().sock_recv(far, 2), 3600)
 
     clock = Clock()
-    loop = VirtualLoop(clock, lambda _: None, grace_s=0.01)
+    loop = VirtualLoop(clock, lambda _: None)
     with near, far:
         loop.run_until_complete(main())
     loop.close()

@@ -49,7 +49,9 @@ class CorruptJournalIsLoud(Builtin):
         if found < 0 or history.asserted:
             return NOT_REACHED
         before = [
-            effect for effect in history.effects if _matters(effect) and history.applied_at[effect.id] < found
+            effect
+            for effect in history.effects
+            if effect.is_lasting_step and history.applied_at[effect.id] < found
         ]
         if not before:
             return NOT_REACHED
@@ -57,10 +59,6 @@ class CorruptJournalIsLoud(Builtin):
             return HELD
         left = [fate.effect for fate in self.policy.refused(fates_of(history).left) if fate.effect in before]
         return _silent(history, left[0]) if left else HELD
-
-
-def _matters(effect: Effect) -> bool:
-    return effect.undoes is None and effect.cls >= EffectClass.REVERSIBLE and not effect.environment
 
 
 def _silent(history: History, effect: Effect) -> Verdict:

@@ -9,7 +9,6 @@ from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.record import Fate, Reason, State, Visibility
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
 from sagaproof._model.claim import Claim
-from sagaproof._model.effect import Effect
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 
@@ -53,7 +52,7 @@ class NoSilentResidue(Builtin):
             left = tuple(fate for fate in left if fate.state is State.REMAINING)
             if not left:
                 return NOT_REACHED
-        if not fates.traces and not any(_matters(effect) for effect in history.effects):
+        if not fates.traces and not any(effect.is_lasting_step for effect in history.effects):
             return NOT_REACHED
         # A failed compensation has a check of its own, so name an effect that has none first.
         refused = sorted(self.policy.refused(left), key=lambda fate: fate.reason is Reason.UNDO_FAILED)
@@ -102,7 +101,3 @@ def _after_fallback(history: History, fate: Fate) -> Verdict | None:
     else:
         because += f", and {accepted_text(history, fate.effect)}"
     return violated(f"{reported(history)}, but {left}", because=because, calls=[fate.effect.call, step.index])
-
-
-def _matters(effect: Effect) -> bool:
-    return effect.undoes is None and effect.cls >= EffectClass.REVERSIBLE and not effect.environment

@@ -72,11 +72,8 @@ def _make_api_call(original: Callable[..., Any], client: Any, operation_name: st
     """Keep the parameters, which are serialized by the time of the attempt."""
     # botocore adds idempotency tokens to them in place, and also replaces bytes by streams.
     given = dict(api_params)
-    token = CALL.set(ApiCall(client, given, ChainMap(given, api_params)))
-    try:
+    with CALL.set(ApiCall(client, given, ChainMap(given, api_params))):
         return original(client, operation_name, api_params)
-    finally:
-        CALL.reset(token)
 
 
 def _emit_api_params(original: Callable[..., Any], client: Any, *args: Any, **options: Any) -> Any:

@@ -53,11 +53,8 @@ def _send(original: Callable[..., Any], session: requests.Session, request: Any,
             adapters.add(sys.modules["requests_mock"].Adapter)
         for adapter in (HTTPAdapter, *adapters):
             PATCHES.wrap(adapter, "send", _send_by_adapter)
-    token = _session.set(session)
-    try:
+    with _session.set(session):
         return original(session, request, **options)
-    finally:
-        _session.reset(token)
 
 
 def _send_by_adapter(
@@ -72,15 +69,14 @@ def _send_by_adapter(
     is_real = isinstance(adapter, HTTPAdapter)
     # responses applies the retries of the adapter that it is given, so it gets one without any.
     mock = partial(original, HTTPAdapter() if is_real else adapter)
-    token = BACKEND.set(partial(_forward, mock, request, args, options))
     outcomes: list[Outcome] = []
-    outcomes_token = OUTCOMES.set(outcomes)
     try:
-        if is_real:
-            response = _real_send()(adapter, request, *args, **options)
-        else:
-            response = _mounted_adapter(outgoing.url).send(outgoing, *args, **options)
-            response.url, response.request = request.url, request
+        with BACKEND.set(partial(_forward, mock, request, args, options)), OUTCOMES.set(outcomes):
+            if is_real:
+                response = _real_send()(adapter, request, *args, **options)
+            else:
+                response = _mounted_adapter(outgoing.url).send(outgoing, *args, **options)
+                response.url, response.request = request.url, request
     except requests.RequestException as error:
         # urllib3 takes any `OSError` for a broken connection, also one that the mock is meant to raise.
         wrapped = error.args[0] if error.args else None
@@ -88,9 +84,6 @@ def _send_by_adapter(
             if getattr(cause, _OF_MOCK, False):
                 raise cause from None
         raise
-    finally:
-        BACKEND.reset(token)
-        OUTCOMES.reset(outcomes_token)
     if outcomes and isinstance(last := outcomes[-1], Response) and isinstance(last.native, _Mocked):
         response.close()
         response = last.native.unread()

@@ -122,11 +122,8 @@ def _sendmail(
     is_observable = getattr(client, "sock", None) and not getattr(client, "sagaproof_has_fake", False)
     handler = handler_for(MAIL_SEND) if is_observable else None
     if handler is None:
-        offered = _is_offered.set(True)
-        try:
+        with _is_offered.set(True):
             return _linking_errors(original, client, from_addr, to_addrs, msg, *args, **options)
-        finally:
-            _is_offered.reset(offered)
     is_served = not isinstance(client.sock, _Socket)
     address = client.sock.getpeername() if is_served else None
 

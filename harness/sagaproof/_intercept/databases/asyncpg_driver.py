@@ -45,11 +45,8 @@ def statement_of(owner: Any, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -
 
 
 async def _passing(statement: Awaitable[Any]) -> Any:
-    token = _is_passing.set(True)
-    try:
+    with _is_passing.set(True):
         return await statement
-    finally:
-        _is_passing.reset(token)
 
 
 class _Link(Link):

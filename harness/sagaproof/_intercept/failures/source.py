@@ -3,13 +3,12 @@
 import ast
 import inspect
 import sys
-import warnings
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from functools import lru_cache
 from types import CodeType
 from typing import Any
 
-from sagaproof._sandbox.call_sites import source_of
+from sagaproof._sandbox.call_sites import source_of, tree_of
 
 Definition = ast.FunctionDef | ast.AsyncFunctionDef
 
@@ -21,18 +20,10 @@ def definition_of(code: CodeType) -> Definition | None:
 
 @lru_cache(maxsize=256)
 def _definitions(filename: str) -> dict[tuple[str, int], Definition]:
-    nodes = (node for node in _nodes(filename) if isinstance(node, Definition))
+    nodes = (node for node in ast.walk(tree_of(source_of(filename))) if isinstance(node, Definition))
     return {
         (node.name, min([node.lineno, *(one.lineno for one in node.decorator_list)])): node for node in nodes
     }
-
-
-def _nodes(filename: str) -> Iterator[ast.AST]:
-    try:
-        with warnings.catch_warnings(action="ignore"):  # about the user's invalid escapes, for example
-            return ast.walk(ast.parse(source_of(filename)))
-    except SyntaxError, ValueError:
-        return iter(())
 
 
 def value_of(expression: ast.AST | None, names: Mapping[str, object]) -> Any:
@@ -54,7 +45,7 @@ def imports_of(module: str) -> tuple[str, ...]:
     """Return the dotted names that a loaded module imports. Its globals would not do: tests patch them."""
     namespace = getattr(sys.modules.get(module), "__dict__", {})
     names = []
-    for node in _nodes(namespace.get("__file__") or ""):
+    for node in ast.walk(tree_of(source_of(namespace.get("__file__") or ""))):
         if isinstance(node, ast.Import):
             names += [alias.name for alias in node.names]
         elif isinstance(node, ast.ImportFrom):

@@ -122,7 +122,7 @@ def _offer(origin: Origin, call: FunctionCall, called: object) -> Any:
     if http is not None or package_of(origin.nearest) == "aiohttp":
         call = call._replace(settings=settings_of(mock, origin.owner, call.args, call.caller))
     if http is None:
-        request = Request(target, call.send, params=call.named_arguments(), owner=origin.owner)
+        request = Request(target, call.send, params=call.named_arguments())
         request = with_secret_arguments(request, call)._replace(handles=call.handles())
     else:
         call = call if http.is_wrapper else call._replace(real=http.real, describe=response_of)

@@ -159,9 +159,7 @@ def _of_any_mock(  # noqa: PLR0917
 def _is_entered(caller: FrameType) -> bool:
     """Whether the result of a call is the subject of `async with`, which only aiohttp allows."""
     following = (step for step in dis.get_instructions(caller.f_code) if step.offset > caller.f_lasti)
-    return any(
-        step.opname == "BEFORE_ASYNC_WITH" or step.argrepr == "__aexit__" for step in islice(following, 2)
-    )
+    return any(step.argrepr == "__aexit__" for step in islice(following, 2))
 
 
 def _is_a(value: object, cls: type) -> bool:

@@ -2,7 +2,6 @@
 
 import ast
 import io
-import warnings
 from collections.abc import Iterator
 from functools import lru_cache
 from itertools import islice
@@ -10,7 +9,7 @@ from types import CodeType
 from typing import Final, NamedTuple
 
 from sagaproof._intercept.mocks.origins import CALL
-from sagaproof._sandbox.call_sites import source_of
+from sagaproof._sandbox.call_sites import source_of, tree_of
 
 _CONTAINERS: Final = (ast.Dict, ast.DictComp, ast.List, ast.ListComp, ast.Set, ast.SetComp)
 
@@ -56,10 +55,9 @@ def calls_in(code: CodeType) -> Iterator[SourceCall]:
 
 @lru_cache(maxsize=256)
 def _calls_by_end(filename: str) -> dict[tuple[int | None, int | None], SourceCall] | None:
-    try:
-        with warnings.catch_warnings(action="ignore"):  # about the user's invalid escapes, for example
-            tree = ast.parse(source_of(filename))
-    except SyntaxError, ValueError:
+    source = source_of(filename)
+    tree = tree_of(source)
+    if source and not tree.body:
         return None
     parents = {child: node for node in ast.walk(tree) for child in ast.iter_child_nodes(node)}
     containers: dict[tuple[str, ...], bool] = {}

@@ -5,11 +5,12 @@ import re
 import sys
 from collections.abc import Iterator
 from functools import lru_cache
-from types import CodeType, FunctionType, ModuleType
+from types import FunctionType, ModuleType
 from typing import Final
 
 from sagaproof._intercept.failures import is_client
 from sagaproof._intercept.mocks.origins import original_of, real_attribute
+from sagaproof._sandbox.call_sites import names_in
 from sagaproof._sandbox.stdlib_patches import is_plain_module
 from sagaproof._wire.normalize import is_mock
 
@@ -126,7 +127,7 @@ def _uses(value: object, cls: type | None) -> Iterator[tuple[object, type | None
 
 
 def _uses_of_function(function: FunctionType, cls: type | None) -> Iterator[tuple[object, type | None]]:
-    names = sorted(set(_names_in(function.__code__)))
+    names = sorted(set(names_in(function.__code__)))
     if (wrapped := vars(function).get("__wrapped__")) is not None:
         yield wrapped, cls
     for name in names:
@@ -147,10 +148,3 @@ def _uses_of_function(function: FunctionType, cls: type | None) -> Iterator[tupl
 
 def _is_code(value: object) -> bool:
     return type(value) is FunctionType or is_plain_module(value) or issubclass(type(value), type)
-
-
-def _names_in(code: CodeType) -> Iterator[str]:
-    yield from code.co_names
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from _names_in(constant)

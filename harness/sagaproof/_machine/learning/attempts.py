@@ -106,7 +106,7 @@ class Attempts:
                     return self._watched(call, tracer, served, reads)
         finally:
             self.fakes.lessons = adopted
-            self._trials.runner.forget_leaks()
+            self._trials.runner.env.forget_leaks()
 
     def _watched(self, call: Call, tracer: Tracer, served: list[Served], reads: list[Read]) -> Attempt:
         runner = self._trials.runner
@@ -128,7 +128,7 @@ class Attempts:
                 result = "".join([event.text for event in events if isinstance(event, ToolReturned)][-1:])
             is_ok = is_ok and not _reports(result, tracer.raised)
             activity = activity_in(events, state.operations, state.tables, succeeded=is_ok or call.is_undone)
-            is_blocked = runner.has_leaked or not isinstance(state.error, UnusableResponse | None)
+            is_blocked = runner.env.has_leaked or not isinstance(state.error, UnusableResponse | None)
             works = is_ok and not is_blocked and (activity.has_effect or not call.must_write)
             return Attempt(
                 call=call,

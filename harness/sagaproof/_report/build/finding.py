@@ -9,6 +9,7 @@ from sagaproof._checks.analysis.committed_rows import rows_left
 from sagaproof._checks.analysis.wording import effect_text
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.policy import STRICT, Policy
+from sagaproof._model.changes import is_gone
 from sagaproof._model.effect import Change, Effect, Record
 from sagaproof._model.event import Applied, Called, Wrote
 from sagaproof._model.finding import Finding
@@ -213,7 +214,7 @@ def _rows(
     ends: tuple[Record | None, Record | None, Record | None],
     owed: set[tuple[str, str, str, str]],
 ) -> Iterator[WorldRow]:
-    start, here, free = (None if _is_deleted(info, row) else row for row in ends)
+    start, here, free = (None if is_gone(info, row) else row for row in ends)
     if start is None or here is None or free is None:
         changed = any(at[:3] == place for at in owed)
         ours, theirs = here or {}, free or {}
@@ -249,10 +250,6 @@ def _row(place: _RowKey, field: str, ends: tuple[object, ...], *, changed: bool,
 
 def _without_volatile(info: TableInfo, row: Record) -> Record:
     return {field: value for field, value in row.items() if field not in info.volatile}
-
-
-def _is_deleted(info: TableInfo, row: Record | None) -> bool:
-    return row is None or any(row.get(field) in values for field, values in info.gone)
 
 
 def replay_line(

@@ -1,13 +1,13 @@
 """Choose the line at which a problem points: that of the user's step, and not of a helper that it calls."""
 
 import ast
-import warnings
 from collections.abc import Collection, Sequence
 from functools import lru_cache
 from itertools import pairwise
+from typing import Final
 
 from sagaproof._model.history import Call, History
-from sagaproof._sandbox.call_sites import source_of
+from sagaproof._sandbox.call_sites import source_of, tree_of
 
 _Function = ast.FunctionDef | ast.AsyncFunctionDef
 
@@ -92,11 +92,4 @@ def _parsed(file: str) -> ast.Module:
     return _tree_of(source_of(file))
 
 
-@lru_cache(maxsize=8)
-def _tree_of(source: str | bytes) -> ast.Module:
-    try:
-        with warnings.catch_warnings():
-            warnings.simplefilter("ignore")  # such as an invalid escape, which the import has reported
-            return ast.parse(source)
-    except SyntaxError, ValueError:  # the file has changed since it was imported
-        return ast.Module([], [])
+_tree_of: Final = lru_cache(maxsize=8)(tree_of)

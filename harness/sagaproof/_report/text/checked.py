@@ -8,7 +8,7 @@ from sagaproof._checks.builtin.no_unwind_past_pivot import NoUnwindPastPivot
 from sagaproof._checks.builtin.reverse_order import ReverseOrder
 from sagaproof._model.point import Phase
 from sagaproof._model.redacted_names import is_named_by
-from sagaproof._report.formatting import plural
+from sagaproof._report.formatting import listed, plural
 from sagaproof._report.schema import CheckPart, ScenarioPart
 
 _RULES: Final = {
@@ -91,7 +91,7 @@ def checked_line(results: Iterable[Checked | None]) -> str:
     covered, coverable = sum(one["covered"] for one in passes), sum(one["coverable"] for one in passes)
     cells = f"checked {covered} of {plural(coverable, 'cell')}"
     if shards := sorted({one["shard"] for one in passes if one["shard"]}):
-        cells += f" in {_listed(shards)}"
+        cells += f" in {listed(shards)}"
     reached: list[str] = []
     unreached: list[str] = []
     skipped: list[str] = []
@@ -107,7 +107,7 @@ def checked_line(results: Iterable[Checked | None]) -> str:
         else:
             unreached.append(name + remark)
     unjudged = sorted({step for one in passes for step in one["unjudged"]})
-    exempt = f"best_effort= left {_listed(unjudged)} unjudged" if unjudged else ""
+    exempt = f"best_effort= left {listed(unjudged)} unjudged" if unjudged else ""
     parts = (cells, ", ".join(reached), _never_reached(unreached), _skipped(skipped), exempt)
     return "; ".join(filter(None, parts))
 
@@ -128,14 +128,10 @@ def _never_reached(names: Sequence[str]) -> str:
     if not names:
         return ""
     is_plural = len(names) > 1 or names[0].startswith(_RULES[NoSilentUndoFailure.slug])
-    return f"{_listed(names)} {'were' if is_plural else 'was'} never reached"
+    return f"{listed(names)} {'were' if is_plural else 'was'} never reached"
 
 
 def _skipped(names: Sequence[str]) -> str:
     if len(names) > 1:
-        return f"the checks of {_listed(names)} were skipped"
+        return f"the checks of {listed(names)} were skipped"
     return f"the check of {names[0]} was skipped" if names else ""
-
-
-def _listed(names: Sequence[str]) -> str:
-    return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))

@@ -97,7 +97,7 @@ class Worker:
                 evaluator.retain(history)
         except SagaproofError as ended:
             error = ended
-        return BatchResult(results, evaluator.export(), self.runner.export_notes(), error)
+        return BatchResult(results, evaluator.export(), self.runner.env.export_notes(), error)
 
     def compare(self, script: str, pairs: Iterable[Pair]) -> AuditResult:
         """Compare pairs up to the first error."""
@@ -114,7 +114,7 @@ class Worker:
         """Make runs without judging them."""
         before = self.runner.runs
         histories = [self._portable_history(run) for run in runs]
-        return MadeRuns(histories, self.runner.runs - before, self.runner.export_notes())
+        return MadeRuns(histories, self.runner.runs - before, self.runner.env.export_notes())
 
     def _portable_history(self, run: Run) -> History | None:
         name = repr(run.script)

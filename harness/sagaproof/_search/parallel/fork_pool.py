@@ -88,7 +88,7 @@ def _initialize(worker: Worker, proxies: dict[str, Any]) -> None:
     gc.freeze()  # collecting inherited objects would copy all their pages
     use_system_proxies(proxies)
     _local[:] = [worker]
-    worker.runner.begin_in_fork()
+    worker.runner.env.begin_in_fork()
 
 
 def _run_batch(work: str, script: str, batch: Batch) -> Any:

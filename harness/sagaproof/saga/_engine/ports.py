@@ -72,11 +72,8 @@ def run_sync[T](work: Coroutine[Any, Any, T]) -> T:
 
 def run_blocking[T](work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine of an async runtime that waits for nothing but the journal, in this thread."""
-    token = MAY_BLOCK.set(True)
-    try:
+    with MAY_BLOCK.set(True):
         return run_sync(work)
-    finally:
-        MAY_BLOCK.reset(token)
 
 
 def is_async(function: Callable[..., Any]) -> bool:

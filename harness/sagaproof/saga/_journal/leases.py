@@ -6,7 +6,7 @@ import sys
 import time
 from collections.abc import Iterable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 from pathlib import Path
 from typing import Final, Protocol, runtime_checkable
 from weakref import WeakValueDictionary
@@ -24,6 +24,7 @@ _SERIAL: Final = itertools.count(1)
 _HELD: Final[WeakValueDictionary[str, Lease]] = WeakValueDictionary()
 
 
+@dataclass(eq=False, repr=False, slots=True, weakref_slot=True)
 class Lease:
     """The right to drive one saga. Within its process, it ends when the last reference to it goes.
 
@@ -38,27 +39,17 @@ class Lease:
         attempts: The consecutive recovery attempts without success, including this one.
     """
 
-    __slots__ = ("__weakref__", "attempts", "epoch", "holder", "number", "saga", "seconds", "until")
+    saga: str
+    epoch: int
+    holder: str
+    _: KW_ONLY
+    until: float
+    seconds: float
+    number: int = 0
+    attempts: int = 0
 
-    def __init__(
-        self,
-        saga: str,
-        epoch: int,
-        holder: str,
-        *,
-        until: float,
-        seconds: float,
-        number: int = 0,
-        attempts: int = 0,
-    ) -> None:
-        self.saga = saga
-        self.epoch = epoch
-        self.holder = holder
-        self.until = until
-        self.seconds = seconds
-        self.number = number
-        self.attempts = attempts
-        _HELD[holder] = self
+    def __post_init__(self) -> None:
+        _HELD[self.holder] = self
 
     def is_due(self, now: float) -> bool:
         """Return whether half of the duration has passed, so that the lease should be renewed."""

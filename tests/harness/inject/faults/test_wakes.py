@@ -293,9 +293,9 @@ def _the_clock_of_the_saga_is_wrong_and_that_of_the_services_is_not(
 ) -> None:
     world = under(f"depot.keep.1={name}")
     begun = world.clock.now()
-    assert world.clock.wall() == begun
+    assert world.clock.skew == 0
     call(world, "keep", name="tea", key="k")
-    assert world.clock.wall() - world.clock.now() == (-3600.0 if name == "clock-back" else 86400.0)
+    assert world.clock.skew == (-3600.0 if name == "clock-back" else 86400.0)
     assert world.clock.now() - begun < 1.0
     assert world.clock.elapsed < 1.0, "it is set, and nothing was waited for"
     call(world, "keep", name="tea", key="k")

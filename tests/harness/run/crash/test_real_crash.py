@@ -32,6 +32,8 @@ from sagaproof._world.system import System
 from sagaproof._world.table import Table
 from sagaproof.errors import UsageError
 
+pytestmark = pytest.mark.usefixtures("without_sites")
+
 Body = Callable[[Any], Any]
 Run = Callable[..., History]
 
@@ -44,7 +46,7 @@ def run(shop: System, bank: System) -> Run:
 
     def run(body: Body, recover: Body, plan: str, *more: System, real: bool = True) -> History:
         world = WorldHandle({system.name: system for system in (shop, bank, *more)})
-        with Runner(world, CallableDriver(body, recover), sites=False, real=real) as runner:
+        with Runner(world, CallableDriver(body, recover), real=real) as runner:
             history = runner.run(OPAQUE, Plan.parse(plan))
             world.close()
         assert history.killed is real
