@@ -30,8 +30,13 @@ _REAL_WAITERS: Final = frozenset(
 _clean: Final[dict[str, tuple[weakref.ref[ModuleType], int]]] = {}
 """The modules that held none of the functions. They are searched again when one of their names changes."""
 
-_installed: Final[dict[str, weakref.ref[ModuleType]]] = {}
+_installed: Final[dict[str, ModuleType]] = {}
 """The modules of libraries that a first scan leaves alone. Each campaign would look at thousands again."""
+
+
+def modules_to_examine() -> dict[str, object]:
+    """Return the loaded modules by name, without those that are known to belong to a library."""
+    return {name: one for name, one in sys.modules.copy().items() if _installed.get(name) is not one}
 
 
 class Rebinding:
@@ -56,10 +61,8 @@ class Rebinding:
         if len(sys.modules) == self._loaded:
             return
         first = not self._loaded
-        modules = sys.modules.copy()
+        modules = modules_to_examine()
         for name, module in modules.items():
-            if first and (known := _installed.get(name)) is not None and known() is module:
-                continue
             if self._seen.get(name) is not module and name != "time":  # `id` would be an audit event
                 self._meet(name, module, first=first)
         self._seen.update(modules)
@@ -84,7 +87,7 @@ class Rebinding:
             else:
                 _clean.pop(name, None)
         elif isinstance(file, str) and name not in _REAL_WAITERS:
-            _installed[name] = weakref.ref(module)
+            _installed[name] = module
 
     def restore(self) -> None:
         """Restore the real functions, including in modules that were imported meanwhile."""
