@@ -11,17 +11,21 @@ from sagaproof_fakes.billing import Billing
 from sagaproof_fakes.crm import Crm
 
 EXPLORED = """
-import sys
+import random, sys, time, uuid
 from sagaproof import explore
+
+drawn = set()
 
 @explore(level="basic")
 def test(world, locale):
     contact = world.crm.add_contact(locale=locale)
+    drawn.add((random.random(), uuid.uuid4(), time.time()))
     world.direct.mail.send(to=contact["email"], subject=contact["name"], body="Hello")
 
 test(locale=None)
 assert "faker" not in sys.modules
 test(locale="ja_JP")
+assert len(drawn) == 1, "the run that imports Faker differs from the others"
 """
 
 

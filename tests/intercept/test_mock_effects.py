@@ -214,3 +214,26 @@ def test_an_undeclared_guessed_write_is_a_gap_and_no_error():
     assert not campaign.errors
     assert not findings(campaign)
     assert "get_client.update_card" in repr(campaign.notes)
+
+
+class Catalogue:
+    def __init__(self):
+        self.session = requests.Session()
+
+    def create_label(self, title):
+        return self._shortened(title).upper()
+
+    def create_loan(self, title):
+        self.session.post(URL, json=self._shortened(title), timeout=5)
+
+    def _shortened(self, title):
+        return title.strip()
+
+
+@pytest.mark.parametrize(("method", "writes"), [("create_label", False), ("create_loan", True)])
+def test_a_method_beside_a_connection_is_no_write_if_it_only_works_on_plain_data(method, writes):
+    def action():
+        with mock.patch.object(Catalogue, method):
+            getattr(Catalogue(), method)("Emma")
+
+    assert bool(writes_of(action)) is writes

@@ -2,6 +2,8 @@
 
 import asyncio
 import io
+import urllib.error
+import urllib.request
 from functools import partial
 from unittest import mock
 
@@ -72,6 +74,26 @@ def test_a_method_that_is_declared_by_its_name_stays_one():
     service = observed("mock:aiohttp", writes=[write("ClientSession.post", name="order")])
     call = partial(by_aiohttp, of_session=True, of_call=None)
     assert under("503", "aiohttp.ClientSession.post", call, service) is aiohttp.ClientResponseError
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda: urllib.request.urlopen(URL, b"{}", 5),
+        lambda: urllib.request.urlopen(urllib.request.Request(URL, b"{}"), timeout=5),
+    ],
+    ids=["url", "request"],
+)
+def test_a_mock_of_urlopen_fails_like_urllib(call):
+    assert under("503", "urllib.request.urlopen", call) is urllib.error.HTTPError
+
+
+def test_a_plain_mock_whose_result_is_entered_fails_like_aiohttp():
+    async def order(session):
+        async with session.post(URL) as response:
+            return response.status
+
+    assert under("503", "requests.head", partial(order, mock.MagicMock())) == 503
 
 
 def by_httpx():
