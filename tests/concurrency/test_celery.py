@@ -90,7 +90,7 @@ def replayed(task, plan, seen, call=lambda task: task.delay(900), **options):
     return history
 
 
-@pytest.mark.sampled(8)
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("how", CALLS)
 @pytest.mark.parametrize("keyed", [False, True], ids=["buggy", "fixed"])
 def test_every_way_to_call_a_task_is_retried_and_redelivered(any_app, how, keyed):

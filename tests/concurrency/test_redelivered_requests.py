@@ -183,6 +183,7 @@ def test_the_same_request_arrives_twice(client, plan):
     assert max(shop.runs, key=len) == [(BODY, "evt_1")] * 2
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     "client",
     [

@@ -55,6 +55,7 @@ def counting_test(sagas, calls, preemptions, is_async, orders):
     return explore(**options)(tasks if is_async else threads)
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("is_async", [False, True])
 @pytest.mark.parametrize(
     ("sagas", "calls", "preemptions", "schedules"),

@@ -228,6 +228,7 @@ def test_the_effects_of_any_statements_add_up_to_the_final_rows(sqlite_file):
     check()
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.integration
 @pytest.mark.parametrize("how", ["method", "block", "statement", "autocommit", "many", "function"])
 def test_each_way_to_commit_with_psycopg_is_one_commit(postgres_url, how):

@@ -51,6 +51,7 @@ def test_a_failed_saga_that_restores_its_rows_passes(shop):
     assert ("failed-compensation", "db.commit") in campaign.warnings
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("on_failure", "named"),
     [([FAIL], ["db.products[mug].stock", "5 -> 4"]), ([RESTOCK], ["db.orders[1]"])],
@@ -195,6 +196,7 @@ def test_a_step_is_not_missing_while_its_outbox_row_is_pending(shop, marks_failu
     )
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     "options",
     [
@@ -247,6 +249,7 @@ def test_level_standard_wants_a_log_record_for_rows_that_remain(shop, logs):
     assert found(explored(test)) == (set() if logs else {("rows-match-outcome", "db.commit.1=commit-lost")})
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("level", ["basic", "standard"])
 @pytest.mark.parametrize("has_row", [False, True])
 def test_a_charge_whose_commit_fails_needs_a_refund_or_a_row_that_identifies_it(shop, level, has_row):

@@ -153,6 +153,7 @@ def test_async_sqlalchemy(postgres_url, driver):
     assert compare(postgres_url, saga, is_async=True) == (True, sa.exc.PendingRollbackError, 1)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("block", "error"), [("atomic", "None"), ("nullcontext", "OperationalError")])
 def test_django(postgres_url, pytester, request, block, error):
     place = conninfo_to_dict(postgres_url)

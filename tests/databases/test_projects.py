@@ -40,6 +40,7 @@ def verdicts(buggy, fixed):
     }
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.usefixtures("django")
 def test_mail_before_the_commit(pytester):
     findings, problems = verdicts(*explore_both_forms(pytester, "mail_before_commit"))
@@ -47,6 +48,7 @@ def test_mail_before_the_commit(pytester):
     assert problems == {"pivot-before-commit"}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.usefixtures("django")
 def test_two_requests_for_one_order(pytester):
     findings, problems = verdicts(*explore_both_forms(pytester, "two_requests_one_order"))
@@ -65,6 +67,7 @@ def test_webhook_before_the_commit(pytester):
     ]
 
 
+@pytest.mark.soak
 def test_checkout_without_its_stock_rollback(pytester):
     buggy, fixed = explore_both_forms(pytester, "checkout_service")
     assert verdicts(buggy, fixed) == (
@@ -78,6 +81,7 @@ def test_checkout_without_its_stock_rollback(pytester):
     assert not any("without workers" in note for note in fixed["notes"])
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.usefixtures("django")
 def test_a_fixture_may_open_an_atomic_block_of_its_own(pytester):
     fixture = """
@@ -93,6 +97,7 @@ def db():
     assert problems == {"pivot-before-commit"}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.usefixtures("django")
 def test_the_commit_hooks_of_django_do_not_survive_a_crash(pytester):
     def redelivered(source):

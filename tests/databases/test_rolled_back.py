@@ -32,6 +32,7 @@ def explore_project(pytester, name, *options, hidden=()):
     return reports
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("driver", ["sqlite3", "psycopg", pytest.param("psycopg2", marks=pytest.mark.soak)])
 def test_django(pytester, request, driver):
     default = {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}
@@ -51,6 +52,7 @@ def test_django(pytester, request, driver):
     }
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("driver", "hidden"),
     [

@@ -18,6 +18,7 @@ def write(stock, sku="mug"):
     return f"UPDATE products SET stock = {stock} WHERE sku = '{sku}'"
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("locks", [False, True])
 def test_a_lost_update_is_found_and_a_lock_fixes_it(shop, locks):
     def sell():
@@ -37,6 +38,7 @@ def test_a_lost_update_is_found_and_a_lock_fixes_it(shop, locks):
     assert gaps(campaign) == []
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("locks", [False, True])
 def test_the_same_with_tasks(async_shop, locks):
     async def sell():
@@ -82,6 +84,7 @@ def test_rows_locked_in_opposite_orders_deadlock_on_postgresql_only(shop):
     assert problems(explored(test)) == (set() if shop.is_sqlite else {"deadlock"})
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("is_stale", [True, False])
 def test_a_compensation_that_writes_back_a_stale_value_needs_a_fault_and_a_preemption(shop, is_stale):
     def checkout(world, key):
@@ -108,6 +111,7 @@ def is_paid(world):
     return world.db.rows("orders", status="new") == []
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("handler", ["drops", "raises", "sleeps"])
 def test_a_webhook_before_the_commit(shop, handler):
     def on_paid(_event):
@@ -158,6 +162,7 @@ def test_a_handler_that_writes_waits_for_the_transaction_of_the_saga(shop):
         assert found(campaign) == set(), text_of(campaign)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("raises", [False, True])
 def test_a_webhook_before_the_commit_of_an_async_saga(async_shop, raises):
     async def on_paid(_event):

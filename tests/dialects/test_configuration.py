@@ -234,6 +234,7 @@ def test_a_machine_takes_dialects():
         Machine.replay(script)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("options", [{"crash": "real"}, {"workers": 2}])
 def test_forks_find_the_same(options):
     def saga():
@@ -245,6 +246,7 @@ def test_forks_find_the_same(options):
     assert found(campaign(**options)) == found(campaign()) != set()
 
 
+@pytest.mark.soak
 def test_a_machine_makes_up_no_requests_to_a_vendor():
     class Reader:
         def call(self, tool, args, call_id):  # noqa: ARG002

@@ -129,6 +129,7 @@ def requests_of(name):
     return st.lists(request(), min_size=4, max_size=12)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", [name for name in dialects() if name != "smtp"])
 def test_any_request_gets_a_response_or_a_usage_error(name):
     system = dialects()[name].speaks_for.name

@@ -40,6 +40,7 @@ def paying_again(charge, key=None, **options):
     return test
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("charge", "fault"),
     [

@@ -195,6 +195,7 @@ def test_each_part_of_a_compensation_is_needed(step, omitted):
 PRORATIONS = ["create_prorations", "always_invoice", "none"]
 
 
+@pytest.mark.sampled(18)
 @pytest.mark.parametrize("back", PRORATIONS)
 @pytest.mark.parametrize("there", PRORATIONS)
 @pytest.mark.parametrize("mode", ["classic", "flexible"])

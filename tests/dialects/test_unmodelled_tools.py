@@ -69,6 +69,7 @@ def gaps(machine):
     return {gap.subject: gap.text for gap in result.session.trials.runner.env.unchecked()}
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("issue", [by_sdk, by_http, swallowed])
 @pytest.mark.parametrize("kinds", [["plastic"], ["none", "plastic"]], ids=["always", "sometimes"])
 def test_the_tool_is_a_gap_and_breaks_no_invariant(issue, kinds):

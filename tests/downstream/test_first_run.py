@@ -12,15 +12,17 @@ from sagaproof._api.registry import scenarios
 pytestmark = pytest.mark.integration
 
 
-def test_the_small_environment_runs_the_demonstration_and_each_scenario_without_an_extra(tmp_path):
+@pytest.mark.parametrize(
+    "arguments", [pytest.param([], marks=pytest.mark.soak), ["dual-write-naive", "-v"]], ids=["demo", "one"]
+)
+def test_the_small_environment_runs_the_command_and_each_scenario_without_an_extra(tmp_path, arguments):
     for name in ("harness", "fake_systems", "scenarios"):
         shutil.copytree(REPO / name, tmp_path / name, ignore=shutil.ignore_patterns("__pycache__"))
     for name in ("dev", "pyproject.toml", "LICENSE", "requirements.lock", "requirements-demo.lock"):
         shutil.copy(REPO / name, tmp_path)
 
-    for arguments in ([], ["dual-write-naive", "-v"]):
-        done = call(["env", f"PYTHON={sys.executable}", "sh", "dev", "run", *arguments], tmp_path)
-        assert done.returncode == 0, done.stdout + done.stderr
+    done = call(["env", f"PYTHON={sys.executable}", "sh", "dev", "run", *arguments], tmp_path)
+    assert done.returncode == 0, done.stdout + done.stderr
     assert not (tmp_path / ".venv").exists()
 
     names = [name for name, scenario in scenarios().items() if not scenario.needs]

@@ -66,6 +66,7 @@ def expect_a_suggestion(theirs: Any) -> None:
         assert "there is no option --saga-reprot. Did you mean '--saga-report'?" in ran.stderr
 
 
+@pytest.mark.soak
 @pytest.mark.integration
 def test_their_tests_pass_with_the_newest_of_all(theirs: Callable[..., Any]) -> None:
     repo = theirs("")

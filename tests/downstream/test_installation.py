@@ -57,6 +57,7 @@ def source(request):
     return f"git+{REPO.as_uri()}", version_in(pyproject)
 
 
+@pytest.mark.sampled(1)
 def test_an_installed_copy_finds_and_explains_a_problem(source, empty_venv):
     requirement, version = source
     project = empty_venv

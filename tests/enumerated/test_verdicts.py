@@ -21,7 +21,7 @@ def assert_agreement(programs):
         pytest.fail("\n".join([*lines, advice]), pytrace=False)
 
 
-@pytest.mark.sampled(10)
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("program", sample(), ids=str)
 def test_a_saga_of_each_style_gets_the_verdict_of_the_oracle(program):
     assert_agreement([program])

@@ -122,6 +122,7 @@ def test_the_script_starts_again_after_a_crash(framework):
     assert (history.claim, applied(history)) == ("completed", ["billing.issue_credit", *BOTH])
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("framework", MODELS + SERVERS)
 def test_a_machine_finds_a_credit_that_stays(framework):
     @seed(1)

@@ -99,6 +99,7 @@ def test_each_streaming_client_gets_half_a_stream(name, fault):
     assert fault == "stream-ends" or (history.claim, len(history.effects)) == ("raised", 1)
 
 
+@pytest.mark.sampled(5)
 @each_agent
 def test_a_whole_call_before_a_cut_one_adds_no_kind_of_problem(build):
     agent = agents.model_api(build([credit, mail]))

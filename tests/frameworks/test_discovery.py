@@ -54,6 +54,7 @@ def result_of(machine):
     return RESULTS.pop().as_json()
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("listed", [{}, {"credit": {}}])
 @pytest.mark.parametrize("agent", [agents.openai_agents(with_handoff), agents.langgraph(pipeline)])
 def test_tool_of_a_later_request_is_called(agent, listed):

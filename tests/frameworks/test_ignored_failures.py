@@ -159,6 +159,7 @@ def test_the_rows_of_the_next_tool_are_still_compared(name, fault, path):
     assert bool(found) == (name != "add_partner")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("name", ["add_lead", "add_lead_and_forget_its_visit"])
 def test_a_machine_finds_a_clean_up_that_leaves_a_row(name, path):
     options = {"level": "basic", "faults": 1}
@@ -200,7 +201,7 @@ def rename_twice_if_need_be() -> str:
 CORRECT = [rename, rename_twice_if_need_be, create_by_key, create_and_say_what_is_left]
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("is_server", [True, False])
 @pytest.mark.parametrize("tools", list(combinations(CORRECT, 2)))
 def test_correct_tools_have_no_problem_of_their_own_whatever_the_model_does(tools, is_server):

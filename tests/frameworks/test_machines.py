@@ -48,6 +48,7 @@ def test_the_example_test_has_at_most_twenty_lines():
     assert len(Path(EXAMPLES, "test_support_machine.py").read_text(encoding="utf-8").splitlines()) <= 20
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("framework", FRAMEWORKS)
 def test_the_naive_agent_fails_with_a_minimal_example_that_replays(framework):
     machine = machine_of(naive(framework))
@@ -61,6 +62,7 @@ def test_the_naive_agent_fails_with_a_minimal_example_that_replays(framework):
     assert again.value.kind == kind
 
 
+@pytest.mark.soak
 def test_the_agent_behind_the_adapter_passes_at_level_basic():
     """CI searches with one framework, and replays `CORRECT_RUNS` with all. The soak searches with each."""
     body = {"tools": {"issue_credit": {}, "reply": {}}, "options": {"level": "basic", "faults": 1}}
@@ -137,6 +139,7 @@ CORRECT_RUNS = {
 }
 
 
+@pytest.mark.sampled(20)
 @pytest.mark.parametrize("name", CORRECT_RUNS)
 @pytest.mark.parametrize("framework", FRAMEWORKS)
 def test_no_check_is_violated_behind_the_adapter_if(framework, name):

@@ -425,6 +425,7 @@ def test_an_accepted_duplicate_hides_no_wrong_row_in_another_table():
     assert "is_clean" in text_of(explored(agent, *calls, prepare=rooms.set_up, systems=rooms.systems))
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("kind", "problem"), [("loop", "duplicate-write"), ("mcp", "repeated-tool-call")])
 def test_a_machine_repeats_each_write_tool_whatever_it_draws(kind, problem):
     rooms = Rooms()

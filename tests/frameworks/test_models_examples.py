@@ -76,6 +76,7 @@ def test_agent_behind_the_adapter_passes(framework, families):
         require_verdict(f"manual/examples/{framework}_saga", campaign)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("framework", FRAMEWORKS)
 def test_deviations_pass_behind_the_adapter(framework):
     require_clean(
@@ -155,6 +156,7 @@ def test_crashes(world):
 """
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("name", "plan", "check"),
     [

@@ -80,6 +80,7 @@ def problems_of(report):
     return {problem.id: problem for problem in report.scenarios[0].problems}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("level", ["basic", "standard"])
 def test_all_tools_and_faults_show_one_problem(level):
     report = report_of(credit, reply, level=level, exclude={"*=duplicate": "the service deduplicates"})
@@ -188,6 +189,7 @@ def reverse():
     return httpx.post("https://billing.test/credits/cr_1/reverse").raise_for_status().json()
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("level", ["basic", "strict"])
 @pytest.mark.parametrize("tools", [(credit, reverse, reply), (credit, reply, reverse, credit)])
 def test_an_undo_that_the_model_requests_as_a_step_begins_no_rollback(tools, level):

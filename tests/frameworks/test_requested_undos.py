@@ -104,6 +104,7 @@ def test_a_duplicate_has_the_same_verdict_if_the_model_deletes_the_copy_it_knows
     assert problems(campaign_of(*calls, plan="agent.mcp_result.1=result-lost", level=level)) == expected
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("options", [{}, {"workers": 2}], ids=str)
 @pytest.mark.parametrize(("ref", "count"), [("id", 0), ("slug", 1)])
 def test_an_unknown_object_is_a_warning_only_if_the_undo_never_matches(ref, count, options):

@@ -90,7 +90,7 @@ def problems(result):
     return {finding["problem"] for finding in result["findings"]}
 
 
-@pytest.mark.sampled(4)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("trigger", ["an exception", "a failed tool"])
 @pytest.mark.parametrize(
     ("mistake", "expected"),
@@ -105,6 +105,7 @@ def test_a_mistake_in_the_rollback_is_found(trigger, mistake, expected):
     assert problems(result_of(trigger, mistake)) == expected
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("trigger", ["an exception", "a failed tool"])
 def test_a_generic_problem_does_not_end_the_search_of_a_rollback(trigger):
     found = problems(result_of(trigger, "says nothing", accept={}))

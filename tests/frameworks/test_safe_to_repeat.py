@@ -152,7 +152,7 @@ def answers_for(choice):
     return {tool.name: tool.is_safe_to_repeat for tool in scenario.tools}
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("choice", CHOICES)
 def test_the_table_agrees_with_the_simulation(choice):
     answers, wrong = answers_for(choice), {}
@@ -281,6 +281,7 @@ def after_a_look_up() -> str:
     return send("PATCH", "/tickets/101", owner=send("GET", "/users/101")["email"])["id"]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("tool", "expected"),
     [

@@ -147,6 +147,7 @@ def problems(scenario):
     return [problem.id for problem in scenario.problems]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     ("tool", "answers", "expected"),
     [
@@ -194,6 +195,7 @@ def test_a_failed_read_and_an_early_removal_are_problems(tool, check, problem):
     assert problem in problems(scenario)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("tool", "hint", "is_broken"),
     [
@@ -240,6 +242,7 @@ def test_a_failure_without_is_error_is_a_warning():
     assert_message(next(note for note in scenario.notes if "isError" in note), "rename_and_say_why")
 
 
+@pytest.mark.soak
 def test_a_server_of_independent_tools_needs_no_rollback_at_any_level():
     def create_by_key(idempotency_key: str) -> str:
         return send("POST", "/contacts", idempotency_key=idempotency_key)["id"]

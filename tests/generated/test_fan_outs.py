@@ -19,7 +19,7 @@ SAGAS = [
 ]
 
 
-@pytest.mark.sampled(4)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("service", "fan_out"), SAGAS)
 def test_the_verdict_depends_only_on_what_the_rollback_waits_for(service, fan_out):
     def verdict(rollback, **options):

@@ -30,6 +30,7 @@ def assert_verdict(count, index, folder):
         )
 
 
+@pytest.mark.sampled(6)
 @pytest.mark.seeded
 @pytest.mark.parametrize(
     "index", [pytest.param(n, marks=pytest.mark.soak if n in LONGEST else ()) for n in range(QUICK)]
@@ -47,6 +48,7 @@ def test_saga_of_the_large_sample_gets_its_verdict(index, tmp_path):
     assert_verdict(LARGE, index, tmp_path)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("backend", STYLES["backend"])
 def test_a_wrong_id_is_the_only_problem_of_an_agent_also_if_its_model_fails(backend, tmp_path):
     [transfer] = (operation for operation in UNDOABLE if operation.name == "post_transfer")
@@ -67,6 +69,7 @@ def test_a_wrong_id_is_the_only_problem_of_an_agent_also_if_its_model_fails(back
     assert "[missing-compensation]" not in verdict.text
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("assignees", ["cy", "cy bo"])
 def test_an_update_that_a_new_conversation_repeats_is_no_compensation(assignees, tmp_path):
     named = {operation.name: operation for operation in UNDOABLE}

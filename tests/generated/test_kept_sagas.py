@@ -143,6 +143,7 @@ LONGEST = {
 }
 
 
+@pytest.mark.sampled(6)
 @pytest.mark.parametrize(
     "name", [pytest.param(name, marks=pytest.mark.soak if name in LONGEST else ()) for name in KEPT]
 )

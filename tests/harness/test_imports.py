@@ -175,6 +175,7 @@ def run(pytester, monkeypatch, source, *plugins):
     return pytester.runpytest_subprocess(*(f"-p{name}" for name in plugins)).stdout.str()
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.integration
 @pytest.mark.parametrize("kind", KINDS)
 def test_sagaproof_imports_nothing_in_a_run(pytester, monkeypatch, kind):
@@ -202,6 +203,7 @@ def subscribe():
 """
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.integration
 @pytest.mark.parametrize("client", ["httpx", "requests"])
 def test_a_users_lazy_client_is_intercepted_and_their_lazy_sleep_is_virtual(pytester, monkeypatch, client):

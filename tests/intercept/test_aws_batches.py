@@ -34,6 +34,7 @@ def enqueue(sqs, url, texts, policy):
     raise RuntimeError(f"{texts} were not queued")
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("level", ["basic", "strict"])
 @pytest.mark.parametrize(
     ("policy", "texts", "queued", "is_correct"),

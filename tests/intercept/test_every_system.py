@@ -416,6 +416,7 @@ def running(name, folder, raised, catches=Exception):
         yield partial(runner.run, script)
 
 
+@pytest.mark.sampled(8)
 @pytest.mark.parametrize("name", NAMES, indirect=True)
 def test_each_fault_fires_and_raises_only_errors_of_the_client(name, tmp_path):
     raised, by_plan = [], {}

@@ -423,7 +423,7 @@ def overriding(name, **mock):
     return arrange
 
 
-@pytest.mark.sampled(3)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("is_named", [False, True], ids=["body", "saga"])
 @pytest.mark.parametrize("saga", [checkout, checkout_async, open_ticket])
 def test_mounting_changes_no_plan_and_no_verdict(saga, is_named):
@@ -479,6 +479,7 @@ def test_an_overridden_call_is_in_the_history_without_an_effect(effect, learnt, 
     assert not campaign.findings
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("is_named", [False, True], ids=["body", "saga"])
 def test_an_override_is_a_gap_and_still_gets_faults(is_named):
     test = explored_test(
@@ -494,6 +495,7 @@ def test_an_override_is_a_gap_and_still_gets_faults(is_named):
     assert failed.ending.claim == "compensated"
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     "effect", [httpx.Response(201, json={"id": "7"}), httpx.Response(500), httpx.ReadError]
 )

@@ -382,6 +382,7 @@ def two_servers(argument, delete, results):
     return test, saga
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("results", RESULTS.values(), ids=RESULTS)
 @pytest.mark.parametrize("argument", ARGUMENTS.values(), ids=ARGUMENTS)
 def test_an_undo_removes_an_object_with_its_later_changes(argument, results):
@@ -393,6 +394,7 @@ def test_an_undo_removes_an_object_with_its_later_changes(argument, results):
     assert problems(*two_servers(argument, delete, results), cloud) == set()
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("results", ["ids", "no ids"])
 @pytest.mark.parametrize(
     ("pick", "mistakes"),

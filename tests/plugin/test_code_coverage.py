@@ -100,6 +100,7 @@ def test_what_killed_processes_ran_is_in_it(example: Any) -> None:
     assert {fault for line in tidy["lines"] for fault in line["faults"]} >= {"crash-after"}
 
 
+@pytest.mark.soak
 @pytest.mark.integration
 def test_without_the_option_nothing_is_told_of_it(example: Any) -> None:
     ran = example({"saga": SAGA, "test_it": TESTS}).run("--saga-report=out", "-p", "no:cov", apart=True)
@@ -108,6 +109,7 @@ def test_without_the_option_nothing_is_told_of_it(example: Any) -> None:
     assert code(ran) is None
 
 
+@pytest.mark.soak
 @pytest.mark.integration
 def test_the_project_can_ask_for_it(example: Any) -> None:
     settings = "[tool.sagaproof]\ncoverage = true\n"

@@ -28,9 +28,11 @@ def processes_that_die_at_first():
 """
 
 
-def explored(pytester: pytest.Pytester, *options: str) -> tuple[Any, str]:
+def explored(pytester: pytest.Pytester, runs: int, *options: str) -> tuple[Any, str]:
     """The report of the example's test without its notes, and those."""
-    result = pytester.runpytest_subprocess("--saga-runs=400", "--saga-stable", "--saga-report=out", *options)
+    result = pytester.runpytest_subprocess(
+        f"--saga-runs={runs}", "--saga-stable", "--saga-report=out", *options
+    )
     result.assert_outcomes(failed=1)
     (scenario,) = json.loads((pytester.path / "out/report.json").read_text(encoding="utf-8"))["scenarios"]
     scenario["notices"] = [
@@ -40,7 +42,8 @@ def explored(pytester: pytest.Pytester, *options: str) -> tuple[Any, str]:
 
 
 @pytest.mark.integration
-def test_threads_and_processes_find_what_one_process_finds(pytester: pytest.Pytester) -> None:
+@pytest.mark.parametrize("runs", [60, pytest.param(400, marks=pytest.mark.soak)])
+def test_threads_and_processes_find_what_one_process_finds(pytester: pytest.Pytester, runs: int) -> None:
     shutil.copytree(
         EXAMPLES,
         pytester.path,
@@ -48,10 +51,10 @@ def test_threads_and_processes_find_what_one_process_finds(pytester: pytest.Pyte
         ignore=shutil.ignore_patterns("__pycache__", "frameworks"),
     )
     pytester.makepyfile(pools=POOLS)
-    alone, _ = explored(pytester)
+    alone, _ = explored(pytester, runs)
     assert alone["findings"]
     for name in ("threads", "processes_that_die_at_first"):
-        shared, notes = explored(pytester, f"--saga-executor=pools:{name}")
+        shared, notes = explored(pytester, runs, f"--saga-executor=pools:{name}")
         assert shared == alone
         assert ("were run again" in notes) is (name != "threads")
         (pytester.path / "made").unlink()

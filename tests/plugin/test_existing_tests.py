@@ -381,6 +381,7 @@ REQUEST = """
 """
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "framework",
     [

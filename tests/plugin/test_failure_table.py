@@ -96,6 +96,7 @@ def test_the_table_has_a_row_for_each_outcome_in_every_report(example):
         assert all(row["plan"] in ran.text(name) for row in rows_of(ran))
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("handler", "stays", "undone"),
     [

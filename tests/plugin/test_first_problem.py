@@ -88,6 +88,7 @@ def test_a_remembered_plan_that_is_now_excluded_is_not_run(example):
     project.run(*CACHED, "--saga-fail-fast").came_to(passed=1)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("content", ["not json", '{"a": 1}', '[["opaque", "a.b.1=nonsense"]]', "[[1, 2]]"])
 def test_a_damaged_cache_is_ignored(example, content):
     project = example(BUGGY)

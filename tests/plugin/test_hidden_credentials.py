@@ -89,6 +89,7 @@ def test_a_kept_test_reads_its_credential_from_the_environment(pytester, monkeyp
         assert f"{finding['problem']} under {finding['plan'] or 'no fault'}" in kept.stdout.str()
 
 
+@pytest.mark.soak
 @pytest.mark.integration
 def test_an_operation_of_a_rest_fake_has_both_names(pytester, monkeypatch):
     monkeypatch.setenv("SHOP_LOGIN", SECRET)

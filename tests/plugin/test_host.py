@@ -32,6 +32,7 @@ def around(work):
 """
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("entry_point", ENTRY_POINTS)
 def test_the_workers_of_dropped_pools_end(example, entry_point):
     ran = hosted(example, entry_point, POOLS)()
@@ -92,6 +93,7 @@ def handle_the_signal():
 """
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.usefixtures("default_sigint")
 @pytest.mark.parametrize(
     ("entry_point", "reaction"),

@@ -75,6 +75,7 @@ def mend(project: Any) -> None:
     path.write_text(path.read_text().replace(WRONG, RIGHT))
 
 
+@pytest.mark.soak
 @pytest.mark.integration
 def test_the_saved_example_of_a_machine_is_kept(project: Any) -> None:
     project.run("test_machine.py", "--saga-report=out", apart=True).came_to(1, failed=1)

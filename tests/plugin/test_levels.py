@@ -85,6 +85,7 @@ def test_the_project_sets_the_level(example):
     project.run("--saga-level=basic").came_to(passed=1)
 
 
+@pytest.mark.soak
 def test_shards_add_up_to_the_whole(example):
     project = example(GOOD)
     for name, *shard in (("whole",), ("one", "--saga-shard=1/2"), ("two", "--saga-shard=2/2")):

@@ -166,6 +166,7 @@ def test_workers_and_the_cache_do_not_change_the_report(run):
     assert run()[1] == run("-v", "--saga-workers=2")[1]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     "flag", ["level=strict", "write-baseline=known.toml", "shard=1/2", "runs=30", "seconds=600", "coverage"]
 )

@@ -45,6 +45,7 @@ def test_publish(respx_mock):
 """
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("undoes", [True, False])
 def test_long_bodies_differ_and_their_ids_are_references(pytester, undoes):
     pytester.makepyfile(test_it=TESTS.replace("UNDOES", str(undoes)))

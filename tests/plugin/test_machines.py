@@ -65,6 +65,7 @@ LOST = """
 """
 
 
+@pytest.mark.soak
 @pytest.mark.integration
 def test_an_unserved_host_is_reported_in_a_line_and_can_be_named(example: Callable[..., Any]) -> None:
     ran = example({"test_it": LOST.replace("HOSTS", "")}).run("-p", "no:cov", apart=True).came_to(1, failed=1)
@@ -194,6 +195,7 @@ def test_a_passing_machine_has_warnings_and_claims_no_complete_search(example):
     ran.shows(rf"\n  checked {scenario.cells.covered} of {scenario.cells.coverable} cells; reverse order in ")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("options", "configured", "arguments", "level"),
     [
@@ -230,6 +232,7 @@ def test_a_baseline_that_a_machine_wrote_is_read_at_the_same_level(example):
     assert scenario_of(project.run("--saga-baseline=known.toml", "--saga-report=out")).level == "standard"
 
 
+@pytest.mark.soak
 def test_a_machine_with_a_scenario_takes_its_level_from_its_options(example):
     source = TESTS.replace('== "A05")', '== "A05")\n        options = {"level": "basic"}').replace(
         "=60", "=10"
@@ -348,6 +351,7 @@ GRID = """
 """
 
 
+@pytest.mark.soak
 @pytest.mark.integration
 def test_the_summary_has_the_compensation_code_that_a_machine_did_not_reach(example):
     ran = example({"test_it": GRID}).run("--saga-coverage", apart=True)

@@ -49,6 +49,7 @@ def run(request, example):
     return lambda *args: project.command("run", "test_it.py", "--report=out", *args)
 
 
+@pytest.mark.sampled(1)
 def test_the_default_output_has_three_kinds_of_message(run):
     ran = run()
 
@@ -61,6 +62,7 @@ def test_the_default_output_has_three_kinds_of_message(run):
     assert "detail" in {notice.kind for notice in failed.notices}
 
 
+@pytest.mark.sampled(1)
 def test_verbose_output_has_the_rest(run):
     ran = run("-v")
 

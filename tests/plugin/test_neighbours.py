@@ -37,6 +37,7 @@ def test_workers_of_xdist_hand_findings_and_parts_to_the_first_process(example: 
     assert not list((ran.folder / "out").glob(".*"))
 
 
+@pytest.mark.soak
 @pytest.mark.integration
 def test_shards_of_workers_make_the_report_of_one_process(example: Any) -> None:
     project = example({"test_it": TESTS.replace("faults=1", "faults=2")})
@@ -119,6 +120,7 @@ def test_routes_of_the_users_own_respx_answer_for_foreign_hosts(example: Any) ->
     example({"test_it": text}).run().came_to(0, passed=2)
 
 
+@pytest.mark.soak
 def test_folders_of_the_user_with_our_names_do_no_harm(example: Any) -> None:
     files = {
         "harness/__init__.py": "",

@@ -101,6 +101,7 @@ def around(work):
 """
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(("place", "kind"), [("fixture", "mock"), ("body", "function")])
 @pytest.mark.parametrize("entry_point", ENTRY_POINTS)
 def test_patches_reach_only_the_code_under_test(example, entry_point, place, kind):

@@ -165,6 +165,7 @@ def test_a_blocked_run_is_stopped_without_proc():
         block(watchdog)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("options", [{"workers": 2}, {"crash": "real", "recover": lambda _world: None}])
 def test_forks_use_the_system_proxies_that_their_parent_has_read(monkeypatch, tmp_path, options):
     parent = os.getpid()

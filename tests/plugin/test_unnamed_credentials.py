@@ -103,6 +103,7 @@ def outputs(pytester, ran):
     return files | {"console": ran.stdout.str() + ran.stderr.str()}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.integration
 @pytest.mark.parametrize("verbosity", ["-q", "-vv"])
 @pytest.mark.parametrize("test", ["parameters", "literals"])
@@ -125,6 +126,7 @@ def test_the_error_for_an_undeclared_write_has_no_credential(pytester, run):
     assert leaks(outputs(pytester, ran)) == []
 
 
+@pytest.mark.soak
 @pytest.mark.integration
 def test_plans_and_baselines_may_have_the_real_or_the_redacted_name(pytester, run):
     app = APP.replace("response.raise_for_status()", "pass")

@@ -292,6 +292,7 @@ def create_on_day(day: str) -> str:
 FUNCTIONS = [create_with_link, create_on_day]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "agent",
     [

@@ -92,6 +92,7 @@ def test_credential_in_a_route_is_in_no_lesson():
     assert token.partition(":")[2] not in repr(lessons)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("workers", [{"workers": 2}, {"executor": "concurrent.futures:ThreadPoolExecutor"}])
 def test_workers_have_the_lessons(workers, monkeypatch, request):
     monkeypatch.syspath_prepend(request.config.rootpath)  # an executor's workers import the agent

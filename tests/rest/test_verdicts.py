@@ -118,6 +118,7 @@ def test_workers_give_the_same_verdict():
     assert problems(alone)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("options", [{"workers": 2}, {"crash": "real"}], ids=["workers", "real crashes"])
 def test_a_document_and_declarations_reach_other_processes(tmp_path, options):
     order = with_fields(sid={"type": "string", "pattern": "^OR[0-9]{12}$"})

@@ -113,6 +113,7 @@ def verdicts(subject: Subject, history: History) -> dict[str, object]:
     return {check.slug: check.judge(history) for check in subject.checks if isinstance(check, RunCheck)}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.seeded
 @pytest.mark.parametrize(
     ("name", "size"),
@@ -130,6 +131,7 @@ def test_the_sagas_on_the_runtime_are_killed_alike(name: str, size: int) -> None
     compare(subject_of_scenario(one), one.settings, size, name)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("fault", ["crash-before", "crash-after", "crash-late"])
 def test_a_retry_of_an_undo_is_killed_alike_and_undone_once(fault: str) -> None:
     subject = subject_of_scenario(scenario("credit-runtime"))
@@ -256,6 +258,7 @@ async def again(call: Callable[[], Awaitable[None]]) -> None:
         await call()
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.seeded
 @pytest.mark.parametrize(
     ("body", "recover"), [(by_direct_calls, go_on_directly), (over_httpx, go_on_over_httpx)]

@@ -2,7 +2,7 @@
 
 import pytest
 from tests.campaigns import problems
-from tests.scenarios.expected import campaign_of, require_expected
+from tests.scenarios.expected import campaign_of, require_expected, require_verdict_at_level_basic
 from tests.verdict_snapshot import require_verdict
 
 from sagaproof._api.registry import scenario
@@ -23,6 +23,11 @@ def test_the_naive_form_charges_twice_and_refunds_after_the_receipt():
     }
 
 
+def test_the_form_on_the_runtime_has_its_verdict_at_level_basic():
+    require_verdict_at_level_basic("order-vendors-runtime")
+
+
+@pytest.mark.soak
 def test_the_form_on_the_runtime_is_clean_at_level_standard():
     campaign = campaign_of("order-vendors-runtime")
 

@@ -66,6 +66,7 @@ def started_in(parent: Path) -> subprocess.Popen[bytes]:
     return ours
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGTERM, signal.SIGINT, None])
 def test_a_server_ends_with_whoever_asked_for_it(parent: Path, how: signal.Signals | None) -> None:
     with started_in(parent) as ours:

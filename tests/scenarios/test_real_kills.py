@@ -7,6 +7,7 @@ import pytest
 from tests.bench.kills import kill
 
 
+@pytest.mark.soak
 @pytest.mark.integration
 def test_a_killed_runtime_goes_on_where_it_was():
     tally = kill(15, names=("order-runtime",))

@@ -48,6 +48,7 @@ def cells_of(part: ScenarioPart) -> dict[Cell, GridCellPart]:
     }
 
 
+@pytest.mark.sampled(2)
 def test_the_tally_has_each_run_once(counted: tuple[Report, Recount]) -> None:
     report, recount = counted
     (part,) = report.scenarios
@@ -99,6 +100,7 @@ def test_each_finding_has_its_smallest_plan_and_the_number_of_them(counted: tupl
     assert found == {name: (some[0].script, some[0].plan, len(some)) for name, some in runs.items()}
 
 
+@pytest.mark.soak
 def test_what_was_left_out_makes_no_cell_look_better_than_it_is() -> None:
     pairs = replace(PAIRS, families=("lost answer", "rejection"))
     reduced, every = (

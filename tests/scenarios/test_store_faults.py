@@ -33,6 +33,7 @@ def test_with_the_journal_failing_in_every_way_at_every_write_nothing_is_found()
     assert campaign.checks["corrupt-journal-is-loud"].held > 0
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("text", HARMED)
 def test_a_journal_fails_alike_in_a_process_that_is_killed_in_earnest(text: str) -> None:
     scenario = scenarios()["credit-runtime"]

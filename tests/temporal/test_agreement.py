@@ -316,6 +316,7 @@ def on_stand_in(name):
         return run_async(play("127.0.0.1:0", [name], crash=crash), clock, lambda _: None)[name]
 
 
+@pytest.mark.sampled(25)
 @pytest.mark.parametrize("name", CASES)
 def test_same_attempts_and_outcomes(on_real_server, name):
     assert on_stand_in(name) == on_real_server[name]

@@ -388,6 +388,7 @@ async def test_ordinary(client, worker):
 """
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.integration
 @pytest.mark.parametrize("scope", ["function", "session"])
 def test_fixtures_that_are_shared_with_tests_on_a_real_server(pytester, scope):

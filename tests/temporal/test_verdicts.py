@@ -29,6 +29,7 @@ def calls_of(campaign):
     return [event.point.operation.partition(".")[2] for event in campaign.replayed.of(Called)]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("mistake", "problem", "named"),
     [
@@ -45,6 +46,7 @@ def test_each_mistake_is_one_problem_at_basic(mistake, problem, named):
     assert "--> tests/temporal/rentals.py" in words_of(campaign)
 
 
+@pytest.mark.soak
 def test_the_correct_workflow_passes_standard():
     campaign = explored(exploring(Rental, level="standard"))
     assert not campaign.findings, text_of(campaign)
@@ -152,6 +154,7 @@ def pool():
 STYLES = pytest.mark.parametrize("style", ["async", "to_thread", "sync"])
 
 
+@pytest.mark.sampled(3)
 @STYLES
 @pytest.mark.parametrize("fault", ["lost", "activity-timeout", "crash-after"])
 def test_a_key_must_be_the_same_in_each_attempt(style, fault, pool):

@@ -67,6 +67,7 @@ def replayed(script, plan, agent=Support):
     return explored(explore(agent=agent, scripts=[script], level="basic")(test), plan)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("status", [422, 503, None])
 @pytest.mark.parametrize("is_last", [False, True])
 def test_a_machine_fails_each_compensation_in_every_way_with_a_single_example(status, is_last):

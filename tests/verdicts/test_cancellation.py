@@ -54,11 +54,13 @@ def booking(caught, *, rollback=roll_back, logs=True, seen=None, **options):
     return test
 
 
+@pytest.mark.sampled(1)
 @levels
 def test_shielded_rollback_passes(level):
     assert problems(explored(booking(BaseException, level=level))) == set()
 
 
+@pytest.mark.sampled(1)
 @levels
 def test_catching_only_exception_leaves_a_known_effect(level):
     test = booking(Exception, level=level)
@@ -66,6 +68,7 @@ def test_catching_only_exception_leaves_a_known_effect(level):
     assert problems(explored(test, "trips.book.2=cancel")) == {"unhandled-cancellation"}
 
 
+@pytest.mark.sampled(1)
 @levels
 @pytest.mark.parametrize("families", [[], ["+cancel"]], ids=["default", "asked for"])
 def test_each_forward_call_is_cancelled_once_and_with_no_other_fault(level, families):

@@ -164,6 +164,7 @@ def verdicts_with(names, *, takes_back):
     return found, problems(campaign), campaign.runs, len(campaign.warnings)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("takes_back", [False, True])
 @pytest.mark.parametrize(
     "names",

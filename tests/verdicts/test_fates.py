@@ -453,6 +453,7 @@ def announcer(path, when):
     return handler
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     ("when", "guarantee", "expected"),
     [
@@ -530,6 +531,7 @@ def test_the_fix_of_a_duplicate_depends_on_who_repeated_it():
         assert [start for start in campaigns if start in problem.fix] == [advice]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("is_configured", [False, True])
 def test_a_duplicate_from_the_default_retry_of_an_sdk_is_a_warning(is_configured):
     config = Config(retries={"max_attempts": 2}) if is_configured else None

@@ -53,6 +53,7 @@ def test_a_flaky_finding_that_several_plans_showed_leaves_the_test_incomplete():
     assert any(text.startswith("flaky: completed-is-complete") for text in campaign.incomplete)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("saves_progress", [True, False])
 def test_a_finding_that_needs_a_clock_that_went_back_is_flaky(saves_progress):
     source = f"""

@@ -28,6 +28,7 @@ def campaign(saga, plan=None, **options):
     return explored(explore(systems=[system], **options)(saga), plan)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("fan_out", ["gather", "pool_results"])
 def test_a_sibling_that_is_left_running_replays_and_gets_its_own_fix(fan_out):
     searched = campaign_of("mock_object", fan_out, waits=False)

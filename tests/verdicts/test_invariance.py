@@ -209,6 +209,7 @@ def test_the_correct_saga_passes():
     assert plain_verdict("none") == set()
 
 
+@pytest.mark.soak
 @property_settings(30)
 @given(
     st.sampled_from(BUGS),

@@ -181,6 +181,7 @@ def test_retries_and_alerts_get_no_second_fault():
     }
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("level", ["basic", "standard"])
 @pytest.mark.parametrize("new_id", [None, lambda: str(uuid.uuid4())], ids=["stable-ids", "random-ids"])
 def test_ordinary_good_code_passes(level, new_id):
@@ -405,6 +406,7 @@ def test_an_alert_outlasts_the_outage_of_its_service(level):
     assert not checks(campaign) & {"no-silent-residue", "no-silent-undo-failure"}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("crash", ["simulated", "real"])
 @pytest.mark.parametrize("message", ["the credit for cus_7 is unknown", "restarted"])
 def test_standard_crashes_a_saga_with_a_recovery(crash, message):

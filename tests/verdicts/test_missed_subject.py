@@ -56,6 +56,7 @@ def mistakes(campaign):
 CREATE = write("create_server", undo="delete_server")
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     "systems",
     [

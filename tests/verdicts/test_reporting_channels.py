@@ -52,6 +52,7 @@ def mistakes(*arguments, **options):
     return {one.cause.mistake for one in run(*arguments, **options).occurrences}
 
 
+@pytest.mark.sampled(16)
 @pytest.mark.parametrize("logger", LOGGERS.values(), ids=LOGGERS)
 @pytest.mark.parametrize(
     ("method", "text", "at_basic", "at_standard"),

@@ -62,7 +62,7 @@ SAMPLE = (
 )
 
 
-@pytest.mark.sampled(6)
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("has_keys", [True, False])
 @pytest.mark.parametrize("steps", SAMPLE)
 def test_a_correct_stack_passes(steps, has_keys):
@@ -79,6 +79,7 @@ def test_every_correct_stack_of_four_steps_passes(has_keys):
             assert (steps, problems_of(steps, has_keys=has_keys)) == (steps, set())
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize(
     "steps",
     [

@@ -324,6 +324,7 @@ def test_a_best_effort_step_may_stay_but_is_not_overpaid(undo, expected, shows):
     assert problems(explored(test)) == expected
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("level", "added"), [("standard", set()), ("strict", {"double-compensation"})])
 def test_a_higher_level_loses_nothing_and_sees_an_undo_that_arrives_twice(level, added):
     with_state, without = (

@@ -102,6 +102,7 @@ def logs(_depot, order):
     log.error("skipped %s", order)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     "job",
     [

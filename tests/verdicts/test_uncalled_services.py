@@ -148,6 +148,7 @@ def take_or_order():
         Carrier().drive()
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("methods", "others", "expected"),
     [

@@ -36,6 +36,7 @@ def problems_of(chosen=list, *, swallows=False, **declared):
     return problems(explored(test))
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("declared", [{}, {"by": "ids"}, {"by": "ids.0"}], ids=str)
 @pytest.mark.parametrize("chosen", [list, lambda ids: ids[::-1]], ids=["oldest first", "newest first"])
 def test_it_compensates_each_step_that_it_names(chosen, declared):

@@ -52,7 +52,7 @@ def check(seed, folder):
         assert problems(campaign_of(seed, folder, bug)), Writer(seed, bug).source
 
 
-@pytest.mark.sampled(4)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", seeds(12, size_max=2))
 def test_a_short_nested_program_passes_unless_it_has_a_bug(seed, tmp_path):
     check(seed, tmp_path)

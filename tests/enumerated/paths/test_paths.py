@@ -15,6 +15,7 @@ def has_many_runs(program):
     return str(program).startswith("fallback") and "+mail-" in str(program)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(
     "program",
     [pytest.param(one, marks=pytest.mark.soak if has_many_runs(one) else ()) for one in drawn(1)],

@@ -149,6 +149,7 @@ def test_file_for_a_named_saga_is_skipped(repository: Repository) -> None:
     assert "rc=0" in output
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("source", "name"),
     [("def explore(): ...", "explore"), ("class Trips:\n    async def book(self): ...", "book")],
@@ -248,6 +249,7 @@ def test_existing_settings_and_comments_stay(repository: Repository) -> None:
     assert tomllib.loads(text)["tool"]["pytest"]["ini_options"] == {"addopts": [], "pythonpath": ["src"]}
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("name", "before", "after"),
     [

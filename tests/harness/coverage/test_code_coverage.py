@@ -280,6 +280,7 @@ def contexts(measured: Coverage) -> Mapping[str, list[tuple[int, int]]]:
     return found
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("branch", [True, False], ids=["branches", "lines"])
 def test_the_data_of_the_user_are_what_they_would_have_been(campaign: Any, branch: bool) -> None:
     measured = {}

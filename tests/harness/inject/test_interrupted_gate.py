@@ -38,6 +38,7 @@ class Interrupter:
         return self
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("plan", ["", "billing.reverse_credit.1=503"])
 def test_the_history_is_valid_wherever_a_call_is_interrupted(plan):
     interrupter = None

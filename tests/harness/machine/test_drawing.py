@@ -40,6 +40,7 @@ def test_the_installed_hypothesis_needs_no_fallback():
     assert ConjectureRunner.generate_mutations_from is original
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "name", ["_rules_strategy", "is_valid", "current_build_context", "arguments_strategies"]
 )
@@ -51,6 +52,7 @@ def test_a_correct_agent_passes_with_the_standard_rule_selection(monkeypatch, na
     assert len(notes_on_hypothesis(session)) == 1
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("name", ["_rules_strategy", "ConjectureRunner", "generate_mutations_from"])
 def test_a_failure_is_found_with_each_fallback(monkeypatch, name):
     hide(monkeypatch, name)

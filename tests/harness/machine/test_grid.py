@@ -75,6 +75,7 @@ def test_only_the_limits_of_the_level_make_a_cell_unreachable(passed):
         assert not is_undo or position == "after-pivot"  # it would take a third fault
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize("seeded", [2, *soak_seeds(4)])
 def test_the_covered_cells_do_not_depend_on_the_seed(passed, seeded):
     assert covered(report_of(machine_of(), examples=40, seeded=seeded)) == covered(passed)
@@ -159,6 +160,7 @@ def judged_runs(machine, monkeypatch, examples=1):
     return histories
 
 
+@pytest.mark.soak
 def test_a_step_fails_after_another_and_the_model_gives_up_goes_on_and_retries(monkeypatch):
     reactions = set()
     for history in judged_runs(machine_of(level="basic"), monkeypatch):
@@ -227,6 +229,7 @@ def mutation_named(name):
     return next(one for one in MUTATIONS if str(one) == name)
 
 
+@pytest.mark.soak
 def test_a_known_problem_completes_the_grid_of_its_level_and_ends_the_search():
     report = report_of(machine_of(mutation_named("note, 503, forgets the step")), examples=200)
     assert report.level == "basic"
@@ -235,6 +238,7 @@ def test_a_known_problem_completes_the_grid_of_its_level_and_ends_the_search():
     assert report.examples <= 20  # only those without faults
 
 
+@pytest.mark.soak
 def test_a_baseline_gets_all_the_examples():
     with invoked(Invocation(Options(), has_baseline=True)):
         report = report_of(machine_of(mutation_named("note, 503, forgets the step"), level="basic"), 40)
@@ -268,6 +272,7 @@ def test_a_time_limit_ends_the_examples_too(monkeypatch):
     assert report.cells.skipped
 
 
+@pytest.mark.soak
 def test_promoted_scripts_get_every_single_fault():
     result = result_of(machine_of(level="basic", promote=2), examples=30)
     promoted = result.as_json()["promoted"]
@@ -286,6 +291,7 @@ def test_saved_examples_alone_make_no_systematic_run():
 # Workers, progress and line coverage
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("name", "faults"),
     [
@@ -312,6 +318,7 @@ def test_workers_give_the_same_result(name, faults, options, tmp_path, monkeypat
     assert shared.checks == alone.checks
 
 
+@pytest.mark.soak
 def test_an_agent_that_cannot_be_sent_to_an_executor_is_searched_here(tmp_path, monkeypatch):
     monkeypatch.setattr(systematic_runs, "_EXECUTOR_RUNS_MIN", 60)
     machine = machine_of(level="basic", executor="concurrent.futures:ThreadPoolExecutor")
@@ -322,6 +329,7 @@ def test_an_agent_that_cannot_be_sent_to_an_executor_is_searched_here(tmp_path, 
     assert_any_message(report.notes, "without workers")
 
 
+@pytest.mark.soak
 def test_progress_counts_the_runs_that_are_due():
     shown = []
     with invoked(Invocation(Options(), on_progress=shown.append)):

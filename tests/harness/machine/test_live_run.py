@@ -44,6 +44,7 @@ def without_sites(history):
     return [repr(event._replace(site="") if hasattr(event, "site") else event) for event in history.events]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.seeded
 @pytest.mark.parametrize("count", [40, pytest.param(400, marks=pytest.mark.soak)])
 @pytest.mark.parametrize("name", ["A00", "credit-runtime", "goodwill-parallel"])

@@ -59,7 +59,7 @@ def test_the_agent_itself_is_correct():
     assert require_same_problems(None, 1).status == "clean"
 
 
-@pytest.mark.sampled(3)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("name", "level", "problem"),
     [

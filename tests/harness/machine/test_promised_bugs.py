@@ -31,7 +31,7 @@ def problems_of(machine, seeded):
     return [problem.id for problem in report.problems]
 
 
-@pytest.mark.sampled(3)
+@pytest.mark.sampled(1)
 @each_seed
 @each_story
 @each_bug
@@ -40,6 +40,7 @@ def test_in_a_first_draft_it_is_among_the_first_three_problems(bug, story, seede
     assert bug in problems[:3]
 
 
+@pytest.mark.sampled(3)
 @each_seed
 @each_story
 @each_bug
@@ -47,6 +48,7 @@ def test_in_an_otherwise_correct_saga_it_is_the_only_problem(bug, story, seeded)
     assert problems_of(machine_of(story, Careful, bug), seeded) == [bug]
 
 
+@pytest.mark.sampled(1)
 @each_seed
 @each_story
 def test_without_the_bug_that_saga_passes(story, seeded):

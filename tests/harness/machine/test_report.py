@@ -110,6 +110,7 @@ def test_each_kind_of_finding_has_a_class_of_its_own() -> None:
     assert type(one.error("")) is not type(other.error(""))
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("name", "examples", "options"),
     [("A05", 20, {"level": "basic", "faults": 1}), pytest.param("A06", 150, {}, marks=pytest.mark.soak)],
@@ -144,6 +145,7 @@ def test_a_machine_to_which_nothing_happens_fails_with_the_reason() -> None:
         Nothing.run(quick(20))
 
 
+@pytest.mark.soak
 @few_and_many
 def test_the_tables_count_rules_and_steps(examples: int) -> None:
     failure_of(machine_of("A05"), examples)

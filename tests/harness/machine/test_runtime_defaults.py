@@ -37,6 +37,7 @@ def support_machine(**attributes):
     return type("Support", (AgentMachine,), {"agent": start, "set_up": set_up, "tools": tools, **attributes})
 
 
+@pytest.mark.soak
 def test_it_passes_a_machine_at_level_basic():
     seed(1)(support_machine(options={"level": "basic"})).run(settings(max_examples=20, database=None))
     result = RESULTS.pop().as_json()

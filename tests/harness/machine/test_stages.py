@@ -50,6 +50,7 @@ def test_a_failure_at_basic_ends_the_search_and_says_so():
     assert_message(note, "basic", "standard", "strict")
 
 
+@pytest.mark.soak
 def test_a_saga_that_passes_basic_is_searched_at_the_next_level():
     report = report_of(machine_of(STORY, Vague))
     assert report.problems
@@ -57,6 +58,7 @@ def test_a_saga_that_passes_basic_is_searched_at_the_next_level():
     assert_any_message(report.notes, "standard", "basic")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("bug", [ORDER, PIVOT, SWALLOWED])
 def test_the_promised_bugs_do_not_depend_on_randomness(bug):
     assert bug in ids(report_of(machine_of(STORY, Careful, bug), examples=1))
@@ -78,6 +80,7 @@ def test_a_problem_that_basic_missed_is_still_reported_at_basic(monkeypatch):
     assert ORDER in ids(report)
 
 
+@pytest.mark.soak
 def test_problems_beyond_the_restarts_of_hypothesis_are_shrunk_too(monkeypatch):
     monkeypatch.setattr(runner, "_RESTARTS_MAX", 1)
     report = report_of(machine_of(STORY, Draft, SWALLOWED))
@@ -110,6 +113,7 @@ def test_stopping_at_a_failed_invariant_is_reported():
     assert_any_message([notice.text for notice in RESULTS.pop().session.notices], "basic")
 
 
+@pytest.mark.soak
 def test_a_baseline_is_written_at_the_level_of_the_machine():
     with invoked(Invocation(Options(), has_baseline=True)):
         report = report_of(machine_of(STORY, Careful, SWALLOWED, options={"level": "standard"}), examples=5)

@@ -10,7 +10,7 @@ from sagaproof_scenarios.planted import compensation, error_handling, keys, pivo
 from sagaproof_scenarios.planted.steps import BOOKING, CUSTOMER, FULL, MAIL, MAIL_EARLY, saga
 
 
-@pytest.mark.sampled(5)
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("one", "other", "steps", "problems"),
     [

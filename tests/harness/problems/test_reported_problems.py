@@ -57,6 +57,7 @@ def support():
     return report_of(support_test(level="strict"))
 
 
+@pytest.mark.soak
 def test_the_support_saga_has_a_few_problems_in_order_of_severity(support):
     assert len(support.findings) > 40
     assert [(problem.severity, problem.id) for problem in support.problems] == [
@@ -148,6 +149,7 @@ def test_a_source_line_shows_no_credential():
     assert "sk_live_123456" not in scenario.model_dump_json()
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("level", "named"),
     [

@@ -116,6 +116,7 @@ def test_ten_merged_shards_equal_one_whole_run(ten: list[Source], whole: Report)
     assert whole.scenarios[0].tally[2].pruned
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("case", [name for name in CASES if name != "reduced"])
 def test_three_merged_shards_equal_one_whole_run(explored: Explored, case: str) -> None:
     whole = reported(explored(**{"settings": SETTINGS} | CASES[case]))

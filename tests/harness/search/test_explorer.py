@@ -174,6 +174,7 @@ def all_plans(subject: Subject, settings: Settings) -> set[Plan]:
                         universe.update(options(settings, called, history))
 
 
+@pytest.mark.sampled(1)
 @a_saga
 def test_every_reachable_plan_is_run_and_each_once(subject: Callable[..., Subject], saga: Saga) -> None:
     expected = all_plans(subject(saga, ()), FEW)
@@ -341,6 +342,7 @@ def test_plans_run_after_the_audit_are_explored_further(subject: Callable[..., S
     assert set(plans) <= set(everything)
 
 
+@pytest.mark.sampled(1)
 @a_saga
 def test_plans_left_out_are_counted_at_every_size(subject: Callable[..., Subject], saga: Saga) -> None:
     families = ("lost answer",)
@@ -399,6 +401,7 @@ def test_a_budget_that_ends_early_leaves_no_size_complete(subject: Callable[...,
     assert campaign.levels[1].skipped > 0
 
 
+@pytest.mark.soak
 def test_scripts_that_take_turns_are_each_counted_by_themselves(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sagaproof._search.frontier._TURN_SIZE", 5)
     one = scenarios()["credit-runtime"]

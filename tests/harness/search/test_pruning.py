@@ -60,6 +60,7 @@ def explored(shop: System, bank: System) -> Explored:
     return explored
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("rule", "families"),
     [("R1", ("lost answer",)), ("R4", ("slow", "outage"))],
@@ -209,6 +210,7 @@ def test_faults_that_differ_only_after_a_restart_are_not_merged(
     assert campaign.levels[2].mismatched == 0
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("bug", "faults"),
     [
@@ -355,6 +357,7 @@ def test_an_endless_run_is_extended_in_its_first_rounds_and_that_is_reported(exp
     assert ("*", "faults after round 3 of an endless loop") in campaign.excluded
 
 
+@pytest.mark.soak
 def test_memory_does_not_grow_with_the_runs_of_the_last_level(shop: System) -> None:
     held: list[int] = []
 

@@ -83,6 +83,7 @@ def soak(*values):
     return pytest.param(*values, marks=pytest.mark.soak)
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     ("name", "families"),
     [

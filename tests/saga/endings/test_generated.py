@@ -84,6 +84,7 @@ async def run_locally(agent, kind):
         return agent, service, await Player(agent, await restart(), restart).play()
 
 
+@pytest.mark.sampled(1)
 @sizes(300, 2000)
 @pytest.mark.parametrize("kind", [Runtime, AsyncRuntime])
 async def test_no_false_ending_on_a_local_runtime(kind, count):

@@ -45,6 +45,7 @@ async def run_and_close(order, place, how):
     return await outcome(order.handle)
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize(
     ("place", "how"),
     [

@@ -56,6 +56,7 @@ async def test_calls_and_undos_of_many_sagas_share_the_limit_of_a_task(address):
     assert count(service, "file") == count(service, "shred") == 20
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("reads", [[["quote", 1, 0]] * 45, [["quote", 45, 0]]], ids=["loop", "one turn"])
 async def test_large_reads_give_the_saga_up(address, reads):
     service, [ending] = await run(address, [CHARGE, *reads], quote=[LARGE] * 45)
@@ -64,12 +65,14 @@ async def test_large_reads_give_the_saga_up(address, reads):
     assert count(service, "refund") == 1
 
 
+@pytest.mark.soak
 async def test_room_is_left_for_a_rollback_as_large_as_the_calls(address):
     service, [ending] = await run(address, [["file", 10, 240_000]] * 15)
     assert (ending["status"], ending["cause"]) == ("compensated", limits.FULL)
     assert count(service, "file") == count(service, "shred") > 80
 
 
+@pytest.mark.soak
 async def test_workflows_own_activities_give_the_saga_up(address):
     async with driving(address, **CACHED) as order:
         await order.start_workflow(Bulk, [CHARGE, *[["own activity", 1, 700_000]] * 45])
@@ -79,6 +82,7 @@ async def test_workflows_own_activities_give_the_saga_up(address):
     assert order.service.names == "charge refund"
 
 
+@pytest.mark.soak
 async def test_large_case_reaches_the_desk_without_the_data(address):
     async with driving(address, **CACHED) as order:
         order.service.script = {"refund": [Http(422)]}
@@ -102,12 +106,14 @@ def small_server(monkeypatch):
         yield address
 
 
+@pytest.mark.soak
 async def test_many_calls_leave_events_for_their_undos(small_server):
     service, [ending] = await run(small_server, [["file", 1, 0]] * 90)
     assert (ending["status"], ending["cause"]) == ("compensated", limits.FULL)
     assert count(service, "file") == count(service, "shred") > 35
 
 
+@pytest.mark.soak
 async def test_rollback_that_retries_too_often_is_escalated(small_server):
     async with driving(small_server, **CACHED) as order:
         order.service.script = {"shred": [Http(429), None] * 90}

@@ -34,6 +34,7 @@ async def assert_cancelled(order):
     assert isinstance(caught.value.cause, CancelledError)
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize(
     ("turns", "script", "calls", "status"),
     [
@@ -299,6 +300,7 @@ async def test_unanswered_approval_times_out(address):
     assert order.service.names == "charge desk refund"
 
 
+@pytest.mark.soak
 async def test_case_is_sent_until_the_desk_has_it_and_is_late_after_the_timeout(address, caplog):
     async with driving(address) as order:
         await order.start("mail", runtime="hasty", args={"linger": True}, mail=[DOWN], desk=[NO, "T-1"])

@@ -21,6 +21,7 @@ class Resuming:
             return (await saga.give_up()).status.value
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("is_old", "ending"),
     [(False, "hold lookup charge refund release stands"), (True, "hold charge release stands refund")],

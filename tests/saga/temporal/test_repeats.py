@@ -15,12 +15,14 @@ PATCHES = {delivery.PATCH, order.PATCH, outcomes.PATCH, unsent.PATCH}
 each_story = pytest.mark.parametrize("story", REPEATS)
 
 
+@pytest.mark.sampled(2)
 @each_story
 async def test_story_ends_as_it_should(address, story):
     async with driving(address) as driver:
         await story(driver)
 
 
+@pytest.mark.sampled(2)
 @each_story
 async def test_workflow_from_before_the_rule_keeps_its_path(address, monkeypatch, story):
     patched = workflow.patched

@@ -24,6 +24,7 @@ def _text(finding: FindingPart) -> str:
     return f"{finding.says} {finding.because} {finding.plan}"
 
 
+@pytest.mark.soak
 def test_a_problem_id_leaves_that_problem_and_its_findings(open_page: Open) -> None:
     opened = open_page()
     assert opened.shown() == cards("")
@@ -56,6 +57,7 @@ def test_search_for_nothing_that_is_there_says_so(open_page: Open) -> None:
     expect(opened.page.locator("#shown")).to_have_text(f"0 of 6 problems, 0 of {cards('')} failing runs")
 
 
+@pytest.mark.soak
 def test_a_state_of_cells_stands_out(open_page: Open) -> None:
     page = open_page().page
     page.locator(".state[data-state=pruned]").first.click()
@@ -81,12 +83,14 @@ def test_search_finds_problems_by_source_line_and_by_fix(open_page: Open) -> Non
         assert opened.texts(".problem > summary .says") == [f"the title of {name}"] * 2
 
 
+@pytest.mark.soak
 def test_a_severity_selects_its_problems_and_their_findings(open_page: Open) -> None:
     opened = open_page()
     opened.page.select_option("select[data-key=severity]", "critical")
     expect(opened.page.locator("#shown")).to_have_text("2 of 6 problems, 4 of 12 failing runs")
 
 
+@pytest.mark.soak
 def test_a_faulted_step_selects_the_problems_and_findings_that_involve_it(open_page: Open) -> None:
     opened = open_page()
     opened.page.select_option("select[data-key='fault at']", "mail.late_1")

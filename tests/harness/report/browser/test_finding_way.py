@@ -23,6 +23,7 @@ def test_the_first_screen_lists_every_problem(open_page: Open) -> None:
     expect(links.last).to_be_in_viewport()
 
 
+@pytest.mark.soak
 def test_a_problem_links_to_its_findings_and_they_link_back(open_page: Open) -> None:
     page = open_page().page
     problem = page.locator(".problem").first
@@ -46,6 +47,7 @@ def test_a_violated_cell_leads_to_its_finding(open_page: Open) -> None:
     expect(page.locator(f"[id='{anchor}']")).to_be_visible()
 
 
+@pytest.mark.soak
 def test_a_pruned_cell_leads_to_the_one_that_was_run_in_its_stead(open_page: Open) -> None:
     page = open_page().page
     cell = page.locator("td.cell.pruned[data-instead]").first
@@ -55,6 +57,7 @@ def test_a_pruned_cell_leads_to_the_one_that_was_run_in_its_stead(open_page: Ope
     assert "inert" in (target.get_attribute("class") or "")
 
 
+@pytest.mark.soak
 def test_a_cell_says_what_was_counted_of_it(open_page: Open) -> None:
     page = open_page().page
     page.locator("td.cell.excluded").first.click()
@@ -63,6 +66,7 @@ def test_a_cell_says_what_was_counted_of_it(open_page: Open) -> None:
     expect(told).to_contain_text("excluded: as the user said")
 
 
+@pytest.mark.soak
 def test_a_finding_has_all_its_parts(open_page: Open) -> None:
     opened = open_page()
     page = opened.page
@@ -80,6 +84,7 @@ def test_a_finding_has_all_its_parts(open_page: Open) -> None:
     assert card.locator("mark").all_inner_texts() == ["503; not", "ok;"]
 
 
+@pytest.mark.soak
 def test_what_happened_stands_in_the_lane_of_its_system(open_page: Open) -> None:
     page = open_page().page
     page.keyboard.press("e")

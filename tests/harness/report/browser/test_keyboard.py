@@ -35,6 +35,7 @@ def test_slash_goes_to_the_search_and_escape_ends_it(open_page: Open) -> None:
     assert opened.shown() == before
 
 
+@pytest.mark.soak
 def test_e_opens_and_closes_all(open_page: Open) -> None:
     page = open_page().page
     every = page.locator(".card").count()
@@ -69,6 +70,7 @@ def test_enter_on_a_violated_cell_goes_to_the_finding(open_page: Open) -> None:
     expect(page.locator(".card summary:focus")).to_be_in_viewport()
 
 
+@pytest.mark.soak
 def test_question_mark_tells_the_keys(open_page: Open) -> None:
     page = open_page().page
     page.keyboard.press("?")

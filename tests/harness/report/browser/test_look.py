@@ -27,6 +27,7 @@ def paper(page: Page) -> str:
     return str(page.evaluate("getComputedStyle(document.body).backgroundColor"))
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_axe_finds_nothing_serious(open_page: Open, scheme: Literal["light", "dark"]) -> None:
     page = open_page(SMALL, color_scheme=scheme).page
@@ -35,12 +36,14 @@ def test_axe_finds_nothing_serious(open_page: Open, scheme: Literal["light", "da
     assert grave(page) == []
 
 
+@pytest.mark.soak
 def test_axe_finds_what_is_wrong(open_page: Open) -> None:
     page = open_page(SMALL).page
     page.evaluate("document.getElementById('search').replaceWith(document.createElement('input'))")
     assert [one.partition(":")[0] for one in grave(page)] == ["label"]
 
 
+@pytest.mark.soak
 def test_the_switch_wins_over_the_system(open_page: Open) -> None:
     page = open_page(color_scheme="dark").page
     dark = paper(page)
@@ -64,6 +67,7 @@ def parts(opened: Opened) -> list[str]:
     return [" ".join(text.split()) for text in found]
 
 
+@pytest.mark.soak
 def test_paper_has_all_that_is_on_the_page(open_page: Open) -> None:
     opened = open_page(SMALL)
     page = opened.page

@@ -85,6 +85,7 @@ def overflowing(page: Page, width: int) -> list[str]:
     return sorted(set(page.evaluate(OVERFLOWING, width == 400)))
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("report", REPORTS.values(), ids=REPORTS)
 def test_nothing_overflows(open_page: Open, report: Report) -> None:
     page = open_page(report).page
@@ -92,6 +93,7 @@ def test_nothing_overflows(open_page: Open, report: Report) -> None:
     assert {width: overflowing(page, width) for width in (1300, 400)} == {1300: [], 400: []}
 
 
+@pytest.mark.soak
 def test_a_box_that_scrolls_is_noticed(open_page: Open) -> None:
     page = open_page().page
     page.locator(".lanes").first.evaluate("(table) => (table.style.width = '2000px')")

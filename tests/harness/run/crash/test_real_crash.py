@@ -178,6 +178,7 @@ async def gathered(calls: list[Callable[[], Coroutine[Any, Any, None]]]) -> None
     await asyncio.gather(*(call() for call in calls), return_exceptions=True)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("together", [in_task_group, in_anyio_group, in_group_that_is_swallowed, gathered])
 @pytest.mark.parametrize("fault", ["crash-before", "crash-after"])
 def test_parallel_siblings_die_alike_in_both_ways_whatever_their_group_makes_of_it(
@@ -390,6 +391,7 @@ def test_no_process_and_no_folder_is_left(run: Run, monkeypatch: pytest.MonkeyPa
             os.waitpid(process, os.WNOHANG)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("key", [{}, {"idempotency_key": "k"}], ids=["without a key", "with a key"])
 def test_a_rest_fake_gives_the_verdict_of_simulated_crashes(key):
     def test():

@@ -43,6 +43,7 @@ def report(campaign: Campaign) -> str:
     return as_json(build([Outcome(campaign)], stable=True))
 
 
+@pytest.mark.soak
 @pytest.mark.parametrize(
     "name", ["credit-late-push", pytest.param("order-undo-once", marks=pytest.mark.soak)]
 )
@@ -110,6 +111,7 @@ def killed() -> None:
     os.kill(os.getpid(), signal.SIGKILL)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("deed", "how"),
     [(killed, "SIGKILL"), pytest.param(lambda: os._exit(7), "exit code 7", marks=pytest.mark.integration)],
