@@ -29,6 +29,8 @@ _ALONE = (
     *("-p", "no:cacheprovider", "-p", "_sagaproof_pytest", "-p", "respx.plugin", "-p", "copy_reports"),
     *("-W", "ignore:Module already imported:pytest.PytestAssertRewriteWarning"),
 )
+_SEEDED = ("-p", "_hypothesis_pytestplugin", "--hypothesis-seed=0")
+"""The examples that Hypothesis generates can add cells to the grid of a machine."""
 
 
 class Block(NamedTuple):
@@ -111,8 +113,10 @@ class Walk:
     def pytest(self, *args: str) -> str:
         """Run pytest with only the sagaproof and respx plugins."""
         self.pytester.syspathinsert()
-        run = self.pytester.runpytest_subprocess if self.is_isolated else self.pytester.runpytest_inprocess
-        result = run(*_ALONE, *args)
+        if self.is_isolated:
+            result = self.pytester.runpytest_subprocess(*_ALONE, *_SEEDED, *args)
+        else:
+            result = self.pytester.runpytest_inprocess(*_ALONE, *args)
         return f"{result.stdout}\n{result.stderr}\n"
 
     def verdicts(self) -> list[str]:

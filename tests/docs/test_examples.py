@@ -58,8 +58,7 @@ def test_transcripts_and_their_run_counts(page, walk, name):
 
 
 @pytest.fixture
-def tutorial(page, walk, monkeypatch):
-    monkeypatch.setenv("PYTEST_ADDOPTS", "--hypothesis-seed=0 -p _hypothesis_pytestplugin")
+def tutorial(page, walk):
     walk.is_isolated = True
     return page("docs/tutorial.md")
 
