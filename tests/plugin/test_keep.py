@@ -105,6 +105,7 @@ def test_a_plan_of_an_explored_test_is_kept(project: Any) -> None:
 
 
 @pytest.mark.integration
+@pytest.mark.soak
 def test_a_machine_without_a_problem_has_nothing_to_keep(project: Any) -> None:
     mend(project)
     nothing = project.command("keep", "test_machine.py")

@@ -75,6 +75,7 @@ CRASH = (
 
 
 @pytest.mark.integration
+@pytest.mark.soak
 def test_what_was_found_before_a_worker_crashed_is_in_the_report(example: Any) -> None:
     ran = example({"test_it": CRASH}).run("-n1", "--saga-report=out", apart=True)
 

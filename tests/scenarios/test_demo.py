@@ -4,12 +4,18 @@ from sagaproof._report.json_file import from_json
 from sagaproof_scenarios import demo
 
 
-def test_it_shows_a_problem_and_a_pass_of_a_saga_and_of_a_machine(tmp_path, capsys):
-    assert demo.main([str(tmp_path)]) == 0
+def shown(folder, capsys):
+    """Run the demonstration, and return what it prints and its scenarios."""
+    assert demo.main([str(folder)]) == 0
+    report = from_json((folder / "report.json").read_text(encoding="utf-8"))
+    return capsys.readouterr().out, report.scenarios
 
-    printed = capsys.readouterr().out
-    report = from_json((tmp_path / "report.json").read_text(encoding="utf-8"))
-    naive, correct, naive_agent, correct_agent = report.scenarios
+
+def test_it_shows_a_problem_and_a_pass_of_a_saga_and_a_problem_of_a_machine(tmp_path, capsys, monkeypatch):
+    monkeypatch.delitem(demo.EXPECTED_STATUS, "credit-runtime")
+
+    printed, (naive, correct, naive_agent) = shown(tmp_path, capsys)
+
     (problem,) = naive.problems
     assert problem.id == "silent-compensation-failure"
     assert problem.example.plan == "billing.delete_invoice.1=503,mail.send.1=503"
@@ -20,6 +26,13 @@ def test_it_shows_a_problem_and_a_pass_of_a_saga_and_of_a_machine(tmp_path, caps
     assert (shrunk.origin, shrunk.plan) == ("shrunk", "billing.reverse_credit.1=503")
     assert "> agent, step 1: issue_credit" in printed
     assert "> agent, step 2" not in printed
+
+
+def test_it_shows_the_grid_of_a_machine_that_passes(tmp_path, capsys, monkeypatch):
+    monkeypatch.setattr(demo, "EXPECTED_STATUS", {"order-pairs": "findings", "credit-runtime": "clean"})
+
+    printed, (_, correct_agent) = shown(tmp_path, capsys)
+
     assert printed.count("✔") == correct_agent.cells.held == correct_agent.cells.coverable > 0
 
 

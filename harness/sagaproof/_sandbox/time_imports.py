@@ -34,7 +34,7 @@ _installed: Final[dict[str, ModuleType]] = {}
 """The modules of libraries that a first scan leaves alone. Each campaign would look at thousands again."""
 
 
-def modules_to_examine() -> dict[str, object]:
+def modules_to_examine() -> dict[str, ModuleType]:
     """Return the loaded modules by name, without those that are known to belong to a library."""
     return {name: one for name, one in sys.modules.copy().items() if _installed.get(name) is not one}
 

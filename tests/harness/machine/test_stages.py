@@ -64,6 +64,7 @@ def test_the_promised_bugs_do_not_depend_on_randomness(bug):
     assert bug in ids(report_of(machine_of(STORY, Careful, bug), examples=1))
 
 
+@pytest.mark.soak
 def test_a_problem_that_basic_missed_is_still_reported_at_basic(monkeypatch):
     search_level = runner._Search._search_level
     searched = []

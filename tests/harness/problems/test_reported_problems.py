@@ -57,7 +57,6 @@ def support():
     return report_of(support_test(level="strict"))
 
 
-@pytest.mark.soak
 def test_the_support_saga_has_a_few_problems_in_order_of_severity(support):
     assert len(support.findings) > 40
     assert [(problem.severity, problem.id) for problem in support.problems] == [
