@@ -43,7 +43,7 @@ plugins:
         python:
           paths: [harness, fake_systems]
           options:
-            # The facades import lazily, so their names are read from their TYPE_CHECKING imports.
+            # The source is read, never imported.
             allow_inspection: false
             docstring_section_style: list
             docstring_options: { warn_missing_types: false }

@@ -57,7 +57,7 @@ def calls_in(code: CodeType) -> Iterator[SourceCall]:
 def _calls_by_end(filename: str) -> dict[tuple[int | None, int | None], SourceCall] | None:
     source = source_of(filename)
     tree = tree_of(source)
-    if source and not tree.body:
+    if source and not tree.body:  # it does not parse
         return None
     parents = {child: node for node in ast.walk(tree) for child in ast.iter_child_nodes(node)}
     containers: dict[tuple[str, ...], bool] = {}
