@@ -62,7 +62,6 @@ def test_the_naive_agent_fails_with_a_minimal_example_that_replays(framework):
     assert again.value.kind == kind
 
 
-@pytest.mark.soak
 def test_the_agent_behind_the_adapter_passes_at_level_basic():
     """CI searches with one framework, and replays `CORRECT_RUNS` with all. The soak searches with each."""
     body = {"tools": {"issue_credit": {}, "reply": {}}, "options": {"level": "basic", "faults": 1}}
