@@ -4,8 +4,6 @@
 repository's root, and calls each function through frames of its own, which the harness takes for the user's.
 """
 
-import __future__
-
 import ast
 import re
 from collections import Counter
@@ -41,8 +39,7 @@ class Mutant:
         for one in classes:
             owner = getattr(owner, one)
         made: dict[str, Any] = {}
-        flags = __future__.annotations.compiler_flag
-        exec(compile(self.source, str(module.__file__), "exec", flags), vars(module), made)
+        exec(compile(self.source, str(module.__file__), "exec"), vars(module), made)
         function = _undecorated(vars(owner)[name])
         for attribute in ("__code__", "__defaults__", "__kwdefaults__"):
             setattr(function, attribute, getattr(made[name], attribute))
@@ -88,7 +85,7 @@ def _without_decorators(source: str) -> str:
 
 
 def _undecorated(member: Any) -> FunctionType:
-    for attribute in ("fget", "_compute", "__wrapped__"):  # property, cached, and all that use wraps
+    for attribute in ("fget", "func", "__wrapped__"):  # property, cached_property, and all that use wraps
         member = getattr(member, attribute, member)
     assert isinstance(member, FunctionType), member
     return member

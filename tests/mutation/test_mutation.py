@@ -35,18 +35,20 @@ def test_a_mutant_keeps_its_name_if_other_lines_change():
     assert keys_of("import os\n" + SOURCE.replace("return rate", "return +rate"))[:3] == keys_of(SOURCE)
 
 
-def test_a_mutant_takes_effect_in_memory(tmp_path):
-    (tmp_path / "orders.py").write_text(SOURCE)
+@pytest.mark.parametrize("decorator", ["property", "functools.cached_property"])
+def test_a_mutant_takes_effect_in_memory(tmp_path, decorator):
+    source = "import functools\n" + SOURCE.replace("property", decorator)
+    (tmp_path / "orders.py").write_text(source)
     spec = importlib.util.spec_from_file_location("orders", tmp_path / "orders.py")
     module = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)
-    order, (at_least, _, dearer) = module.Order(), mutants_of(SOURCE)
+    order, (at_least, _, dearer) = module.Order(), mutants_of(source)
 
     at_least.apply(module)
     dearer.apply(module)
 
     assert (order.is_large, order.fee()) == (True, 3)
-    assert (tmp_path / "orders.py").read_text() == SOURCE
+    assert (tmp_path / "orders.py").read_text() == source
 
 
 @pytest.mark.parametrize(
