@@ -176,7 +176,8 @@ class Tool:
         fence: `fence(step)` makes the service reject the call should it still arrive. It returns None on
             success, or `Found(answer)` if the call was already applied.
         still_stands: `still_stands(step)` returns whether the effect exists. If given, an undo counts as
-            successful only once this returns False. It is also called when `step.ref` is None.
+            successful only once this returns False. It is also called when `step.ref` is None, and to
+            check an effect that another call may have overwritten.
         before: `before(args)` runs before the call and returns what the undo will need, as `step.before`.
         ref: The field of the response that identifies the effect, available as `step.ref`. A dotted path
             such as `"data.0.id"` goes through keys, attributes and list indexes.

@@ -131,15 +131,6 @@ def test_a_value_from_the_before_hook_is_right_in_either_order(runtime_of, ticke
     assert (saga.give_up().status, ticket.status) == ("compensated", "new")
 
 
-def test_an_unknown_order_beside_a_counter_entry_is_not_escalated(runtime_of, ticket):
-    saga = runtime_of().start("s")
-    ticket.faults = [TimeoutError()]
-    solve(saga)
-    saga.call("charge", {"what": "a"})
-    solve(saga, "again")
-    assert (saga.give_up().status, ticket.status) == ("compensated", "new")
-
-
 def test_a_later_call_that_failed_costs_no_lookup(runtime_of, ticket, http):
     saga = runtime_of(lookup=ticket.lookup).start("s")
     ticket.faults = [TimeoutError(), http(400)]

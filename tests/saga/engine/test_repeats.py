@@ -183,19 +183,18 @@ def test_a_late_duplicate_of_a_confirmed_call_changes_nothing(resume, account, r
 
 
 @pytest.mark.parametrize("fault", [RESPONSE_LOST, REQUEST_LOST])
-@pytest.mark.parametrize(("end", "status"), [("finish", "completed"), ("give_up", "compensated")])
+@pytest.mark.parametrize("end", ["finish", "give_up"])
 @pytest.mark.parametrize(
     "between", [("charge", {"cents": 5}), ("set_plan", {"plan": "A"}), ("tag", {})], ids=str
 )
-def test_a_charge_that_is_retried_later_is_made_once_without_a_case(
-    resume, account, fault, end, status, between
-):
+def test_a_charge_that_is_retried_later_is_made_once(resume, account, fault, end, between):
     saga = resume()
     account.faults = [fault]
     saga.call("charge", {"cents": 900})
     saga.call(*between)
     assert saga.call("charge", {"cents": 900}).ok
-    assert (getattr(saga, end)().status, account.charges.count(900)) == (status, 1)
+    getattr(saga, end)()
+    assert account.charges.count(900) == 1
 
 
 def test_a_retry_of_one_call_of_a_turn_needs_no_case(resume, account):

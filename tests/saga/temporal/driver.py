@@ -16,6 +16,7 @@ from tests.saga.temporal.workflows import (
     Parent,
     Redelivered,
     Repeating,
+    Scripted,
     Subscription,
 )
 
@@ -24,7 +25,7 @@ from sagaproof.saga.temporal import decide
 # By default a timer takes at least a second.
 FAST_TIMERS = ("--dynamic-config-value", 'history.timerProcessorMaxTimeShift="1ms"')
 
-WORKFLOWS = [Order, Subscription, Cart, Parent, Bulk, Impatient, Repeating, Redelivered, Insistent]
+WORKFLOWS = [Order, Subscription, Cart, Parent, Bulk, Impatient, Repeating, Redelivered, Insistent, Scripted]
 
 _NUMBERS = itertools.count(1)
 

@@ -1,4 +1,4 @@
-"""Record a new folder of histories: `./dev exec python -m tests.saga.temporal.record NAME`."""
+"""Record a new folder of histories: `./dev exec python -m tests.saga.temporal.record NAME [STORY ...]`."""
 
 import asyncio
 import json
@@ -8,10 +8,10 @@ from pathlib import Path
 
 from tests.saga.temporal.driver import FAST_TIMERS, driving, until_waiting
 from tests.saga.temporal.shop import Http
-from tests.saga.temporal.workflows import Bulk, Cart, Impatient, Insistent, Redelivered, Repeating
+from tests.saga.temporal.workflows import Bulk, Cart, Impatient, Insistent, Redelivered, Repeating, Scripted
 from tests.temporal_server import development_server
 
-from sagaproof.saga import Decision, Found, NothingToUndo, PartialEffect
+from sagaproof.saga import IN_FLIGHT, Decision, Found, NothingToUndo, PartialEffect
 
 HISTORIES = Path(__file__).with_name("histories")
 NO, DOWN = Http(422), Http(503)
@@ -130,8 +130,33 @@ async def rejected_lookup(order):
     assert len(order.service.received("lookup")) == 3
 
 
+async def escalates(order, calls, *, gives_up=False, **script):
+    order.service.script = script
+    await order.start_workflow(Scripted, calls, gives_up)
+    status = await order.handle.result()
+    assert (status, order.service.received("mail")) == ("escalated", [])
+
+
+async def found_late(order):
+    """A charge is found only after another write, just before the pivot."""
+    calls = [("charge", {}), ("file", {"text": "A"}), ("mail", {})]
+    await escalates(order, calls, charge=[DOWN, DOWN], lookup=[IN_FLIGHT, Found({"id": "ch_1"})])
+
+
+async def overtaken_by_another_tool(order):
+    """A call is repeated after one of another tool, and the saga is given up."""
+    calls = [("rename", {"text": "A"}), ("file", {"text": "B"}), ("rename", {"text": "A"})]
+    await escalates(order, calls, gives_up=True, rename=[DOWN, DOWN])
+
+
+async def not_found(order):
+    """A refund is throttled, and then finds no charge."""
+    await escalates(order, [("charge", {})], gives_up=True, refund=[Http(429), Http(404)])
+
+
+DOUBTS = (found_late, overtaken_by_another_tool, not_found)
 REPEATS = (deadline, abandoned, sent_anew, overtaken, overtaken_and_undone, unsent, rejected_lookup)
-STORIES = (completed, compensated, waiting, cancelled, closed_early, never_finished, wide, *REPEATS)
+STORIES = (completed, compensated, waiting, cancelled, closed_early, never_finished, wide, *REPEATS, *DOUBTS)
 
 
 def without_traces(fields):
@@ -147,11 +172,11 @@ async def record(address, story):
     return f'{{"events":[\n{lines}\n]}}\n'
 
 
-def main(name):
+def main(name, *stories):
     folder = HISTORIES / name
     folder.mkdir(parents=True)  # fails if it exists: recorded histories are never replaced
     with development_server(*FAST_TIMERS) as address:
-        for story in STORIES:
+        for story in [story for story in STORIES if story.__name__ in stories] or STORIES:
             (folder / f"{story.__name__}.json").write_text(asyncio.run(record(address, story)))
 
 

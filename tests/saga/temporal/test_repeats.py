@@ -4,15 +4,15 @@ import pytest
 from temporalio import workflow
 from temporalio.worker import Replayer
 from tests.saga.temporal.driver import WORKFLOWS, driving
-from tests.saga.temporal.record import REPEATS
+from tests.saga.temporal.record import DOUBTS, REPEATS
 
-from sagaproof.saga._engine import delivery, order, outcomes, unsent
+from sagaproof.saga._engine import compensation, delivery, order, outcomes, shared_fields, unsent
 
 pytestmark = [pytest.mark.integration, pytest.mark.asyncio]
 
-PATCHES = {delivery.PATCH, order.PATCH, outcomes.PATCH, unsent.PATCH}
+PATCHES = {module.PATCH for module in (compensation, delivery, order, outcomes, unsent)} | {shared_fields.ANY_TOOLS}
 
-each_story = pytest.mark.parametrize("story", REPEATS)
+each_story = pytest.mark.parametrize("story", REPEATS + DOUBTS)
 
 
 @pytest.mark.sampled(2)

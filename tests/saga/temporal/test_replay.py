@@ -16,7 +16,7 @@ from tests.saga.temporal.workflows import Order
 
 from sagaproof.saga._engine import compensation
 
-# Folders 2 and 6 are from the engine before a patch, on the paths that it changes.
+# Folders 2, 6 and 8 are from the engine before a patch, on the paths that it changes.
 each_history = pytest.mark.parametrize(
     "path", sorted(HISTORIES.glob("*/*.json")), ids=lambda path: f"{path.parent.name}/{path.stem}"
 )

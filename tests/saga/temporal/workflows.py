@@ -169,6 +169,20 @@ class Repeating:
 
 
 @workflow.defn
+class Scripted:
+    """Makes calls, each a tool with its arguments, whatever the results."""
+
+    @workflow.run
+    async def run(self, calls: list, gives_up: bool) -> str:
+        async with RUNTIMES["hasty"].start() as saga:
+            for tool, args in calls:
+                await saga.call(tool, args)
+            if gives_up:
+                await saga.give_up()
+        return saga.ending.status.value
+
+
+@workflow.defn
 class Redelivered:
     """Handles one request twice. Its mail is refused beside another write, and retried under another id."""
 

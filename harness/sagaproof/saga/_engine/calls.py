@@ -23,10 +23,11 @@ from sagaproof.saga._engine.outcomes import (
     resolve,
 )
 from sagaproof.saga._journal.state import StepState
-from sagaproof.saga._tools.classify import Verdict
+from sagaproof.saga._tools.classify import Verdict, classify
 from sagaproof.saga._tools.control_flow import Flow, is_parent_command
 from sagaproof.saga._tools.key_parameter import KEY
 from sagaproof.saga._tools.result import Outcome, Result, with_redaction
+from sagaproof.saga._tools.traffic import hides_a_write, is_incomplete
 from sagaproof.saga.errors import NotApplied, PartialEffect
 from sagaproof.saga.tool import EffectClass, Tool
 
@@ -97,15 +98,24 @@ async def _send_and_record(core: Core, admitted: AdmittedCall, step: StepState, 
             is_in_doubt = attempts.count > 1 if was_paused else attempts.maybe_applied
             await _record_control_flow(core, admitted.tool, step, signal, is_in_doubt=is_in_doubt)
         raise
+    return await _record_attempts(core, admitted.tool, step, attempts, was_paused=was_paused)
+
+
+async def _record_attempts(
+    core: Core, tool: Tool, step: StepState, attempts: Attempts, *, was_paused: bool
+) -> None:
+    is_in_doubt = attempts.count > 1 if was_paused else attempts.maybe_applied
     if attempts.error is None:
-        return await record_applied(core, step, attempts.response)
+        return await record_applied(core, step, attempts.response, is_unanswered=is_in_doubt)
     error = describe_error(attempts.error)
     if isinstance(attempts.error, PartialEffect):
         return await record_partial(core, step, attempts.error.answer, error)
     if was_paused and attempts.count == 1 and isinstance(attempts.error, NotApplied):
         # Unlike a service's refusal, this speaks for the whole call, including the part before the pause.
-        return await record_rejection(core, admitted.tool, step, error)
+        return await record_rejection(core, tool, step, error)
     if attempts.maybe_applied:
+        if is_incomplete(attempts.error):
+            await record_outcome(core, step, Outcome.UNKNOWN, error=error, flag="incomplete")
         return await resolve(core, step, fence=True, error=error)
     return await record_outcome(core, step, Outcome.FAILED, error=error)
 
@@ -118,7 +128,8 @@ async def _record_control_flow(
     handled = signal.__cause__ or signal.__context__
     if isinstance(handled, Exception) and core.flow_of(handled) is None:
         # As in `except Timeout: raise ModelRetry(...)`.
-        is_ambiguous = core.classifier(tool)(handled) is Verdict.AMBIGUOUS
+        default = (lambda _: Verdict.AMBIGUOUS) if hides_a_write(signal, handled) else classify
+        is_ambiguous = core.classifier(tool, default)(handled) is Verdict.AMBIGUOUS
         is_in_doubt = is_in_doubt or is_ambiguous or isinstance(handled, PartialEffect)
     if flow is Flow.PAUSE:
         await record_open(core, step, f"it paused with {name} and was not resumed", paused=not is_in_doubt)
@@ -147,7 +158,7 @@ def _key_validity_check(core: Core, tool: Tool, step: StepState | None) -> Calla
 
 def _attempts_for(core: Core, admitted: AdmittedCall, step: StepState | None = None) -> Attempts:
     tool = admitted.tool
-    send = core.config.port.call if step is None else core.send
+    send = core.config.port.call if step is None else core.send_write
     if tool.takes_key:
         key = admitted.read_key if step is None else step.key
         attempt = partial(send, tool.call, **admitted.kwargs, **{KEY: key})
@@ -156,7 +167,7 @@ def _attempts_for(core: Core, admitted: AdmittedCall, step: StepState | None = N
     attempts = Attempts(
         attempt,
         tool.retry,
-        core.forward_classifier(tool),
+        core.forward_classifier(tool, writes=step is not None),
         core.config.clock,
         repeatable=tool.is_repeatable,
         is_key_valid=_key_validity_check(core, tool, step),

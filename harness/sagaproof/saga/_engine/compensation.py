@@ -1,18 +1,23 @@
 """Compensate a saga: undo its calls, newest first, journalling and verifying each undo."""
 
 from functools import partial
+from typing import Final
 
 from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import Core, describe_error
+from sagaproof.saga._engine.doubts import is_compensation_in_doubt
 from sagaproof.saga._engine.escalation import close_saga, escalate
-from sagaproof.saga._engine.order import is_compensation_in_doubt
+from sagaproof.saga._engine.order import record_order_of_undo
 from sagaproof.saga._engine.outcomes import call_hook, resolve
 from sagaproof.saga._journal.state import SagaState, StepState, UndoState
 from sagaproof.saga._tools.classify import Verdict
 from sagaproof.saga._tools.key_parameter import KEY
 from sagaproof.saga._tools.result import Outcome
+from sagaproof.saga._tools.traffic import classify_write
 from sagaproof.saga.errors import NothingToUndo
 from sagaproof.saga.tool import Tool
+
+PATCH: Final = "not-found-after-a-refusal"
 
 
 class _EffectRemains(Exception):
@@ -63,6 +68,8 @@ async def _needs_undo(core: Core, tool: Tool, step: StepState) -> bool:
             core, step, "the undo needs the call's idempotency key, which may have expired", 0
         )
         return False
+    if step.is_unsettled and tool.undo_by_key and tool.before is None:
+        await record_order_of_undo(core, tool, step)
     can_undo_part = step.partial and (step.ref is not None or tool.ref is None)
     if not step.is_unsettled or tool.undo_by_key or can_undo_part:
         return True
@@ -74,20 +81,21 @@ async def _needs_undo(core: Core, tool: Tool, step: StepState) -> bool:
 
 
 async def _attempt_undo(core: Core, tool: Tool, step: StepState, *, was_sent: bool) -> None:
-    default = core.classifier(tool, undo=True)
+    default = core.classifier(tool, partial(classify_write, undo=True))
 
     def is_first() -> bool:
         """Return whether the effect is known to exist and no earlier undo can have reached it."""
-        return step.outcome is Outcome.OK and attempts.count == 1 and not was_sent
+        is_untouched = step.outcome is Outcome.OK and not attempts.maybe_applied
+        return is_untouched and (attempts.count == 1 or core.config.port.patched(PATCH))
 
     async def once() -> str:
         how = "undone"
         try:
-            await core.send(_bind_undo(core, tool, step))
+            await core.send_write(_bind_undo(core, tool, step))
         except Exception as error:
             if default(error) is not Verdict.NOTHING:
                 raise
-            if is_first() and not isinstance(error, NothingToUndo) and tool.still_stands is None:
+            if not isinstance(error, NothingToUndo) and tool.still_stands is None and is_first():
                 raise _Contradiction(
                     f"the call was applied, but its undo found nothing ({describe_error(error)})"
                 ) from error
@@ -141,7 +149,10 @@ async def _effect_remains(core: Core, tool: Tool, step: StepState) -> bool | str
 async def _record_attempts(core: Core, tool: Tool, step: StepState, attempts: Attempts) -> None:
     error = attempts.error
     if error is None:
-        return await _record_undone(core, step, attempts.response, attempts.count)
+        is_unanswered = attempts.maybe_applied and not (tool.undo_takes_key or tool.undo_by_key)
+        return await _record_undone(
+            core, step, attempts.response, attempts.count, is_unanswered=is_unanswered
+        )
     skip_verification = isinstance(error, _EffectRemains | _NotVerified) or step.is_unsettled
     if not skip_verification and await _effect_remains(core, tool, step) is False:
         return await _record_undone(
@@ -169,8 +180,11 @@ async def _verify_after_crash(core: Core, tool: Tool, step: StepState) -> None:
     return await _record_undo_failure(core, step, why, 0)
 
 
-async def _record_undone(core: Core, step: StepState, how: str, attempts: int) -> None:
-    await core.write("undone", {"call_id": step.call_id, "how": how, "attempts": attempts})
+async def _record_undone(
+    core: Core, step: StepState, how: str, attempts: int, *, is_unanswered: bool = False
+) -> None:
+    body = {"call_id": step.call_id, "how": how, "attempts": attempts}
+    await core.write("undone", body | {"unanswered": True} if is_unanswered else body)
 
 
 async def _record_undo_failure(
@@ -200,7 +214,7 @@ async def unwind(core: Core) -> None:
         elif step.is_unsettled and not step.cls.is_undone:
             # It has no undo, but a fence can stop it from being applied after the saga ends.
             await resolve(core, step, fence=True)
-    if _has_failed_undo(state) or is_compensation_in_doubt(core):
+    if _has_failed_undo(state) or await is_compensation_in_doubt(core):
         return await escalate(core)
     if state.pivot is not None:
         return await close_saga(core, "escalated", "undone, but for the pivot")

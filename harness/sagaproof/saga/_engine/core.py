@@ -26,8 +26,10 @@ from sagaproof.saga._engine.unsent import UnsentCalls
 from sagaproof.saga._journal.leases import ATTEMPTS_MAX, LEASE_S, LeasedJournal
 from sagaproof.saga._journal.spent_keys import SpentKeys
 from sagaproof.saga._journal.state import SagaState, StepState
-from sagaproof.saga._tools.classify import Verdict, classify, classify_undo
+from sagaproof.saga._tools.classify import Verdict, classify
 from sagaproof.saga._tools.control_flow import Flow, flow_of
+from sagaproof.saga._tools.returned import require_done
+from sagaproof.saga._tools.traffic import classify_write
 from sagaproof.saga.journal import Journal, Kind, Record
 from sagaproof.saga.tool import Retry, Step, Tool
 
@@ -225,6 +227,10 @@ class Core:
                 self.lease.abandon_after(error)
             raise
 
+    async def send_write(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        """`send` a write, an undo or a case, whose work must have ended when it returns."""
+        return require_done(await self.send(function, *args, **kwargs))
+
     async def run(
         self,
         attempts: Attempts,
@@ -278,9 +284,10 @@ class Core:
             ref=json_copy(step.ref),
         )
 
-    def classifier(self, tool: Tool, *, undo: bool = False) -> Callable[[Exception], Verdict]:
+    def classifier(
+        self, tool: Tool, default: Callable[[Exception], Verdict] = classify
+    ) -> Callable[[Exception], Verdict]:
         """Return the error classifier of a tool: its `errors` hook, falling back to the default."""
-        default = classify_undo if undo else classify
         if tool.errors is None:
             return self.lease.guard(default)
         return self.lease.guard(partial(_classify_with_override, self, tool.errors, default))
@@ -289,9 +296,9 @@ class Core:
         """Return what an exception asks of the agent's framework. A person's decision runs outside any."""
         return flow_of(error) if self.state.decision is None else None
 
-    def forward_classifier(self, tool: Tool) -> Callable[[Exception], Verdict]:
+    def forward_classifier(self, tool: Tool, *, writes: bool = False) -> Callable[[Exception], Verdict]:
         """Return the classifier for a call and its `before` hook, which raises a framework's control flow."""
-        default = self.classifier(tool)
+        default = self.classifier(tool, classify_write if writes else classify)
 
         def classify_or_raise(error: Exception) -> Verdict:
             if self.flow_of(error) is not None:

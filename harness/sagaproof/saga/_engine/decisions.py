@@ -11,7 +11,7 @@ from sagaproof.saga._engine.calls import execute
 from sagaproof.saga._engine.compensation import unwind
 from sagaproof.saga._engine.core import Core
 from sagaproof.saga._engine.escalation import close_saga, escalate
-from sagaproof.saga._engine.pivot import succeeded_later, unknown_steps
+from sagaproof.saga._engine.pivot import doubt_reason, succeeded_later, unknown_steps
 from sagaproof.saga._engine.summary import (
     case_of,
     completion_problems,
@@ -159,7 +159,7 @@ async def complete_forward(core: Core) -> None:
         if (body["tool"], body["args"]) not in made:
             await _reissue(core, body["tool"], body["args"], body["call_id"], number)
         made.append((body["tool"], body["args"]))
-    if found := completion_problems(core):
+    if found := await completion_problems(core):
         return await escalate(core, "; ".join(found))
     if state.handled:
         return await close_saga(core, "escalated", "done, in part by hand")
@@ -186,7 +186,7 @@ async def _reissue(core: Core, name: str, args: dict[str, Any], call_id: str, nu
     if (
         tool is None
         or new_id in core.state.steps
-        or (tool.cls is EffectClass.IRREVERSIBLE and unknown_steps(core.state))
+        or (tool.cls is EffectClass.IRREVERSIBLE and (unknown_steps(core.state) or await doubt_reason(core)))
     ):
         return
     try:

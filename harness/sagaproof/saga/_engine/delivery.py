@@ -9,6 +9,7 @@ from typing import Final
 
 from sagaproof.saga._engine.core import Core
 from sagaproof.saga._engine.in_flight import Delivery
+from sagaproof.saga._engine.shared_fields import ANY_TOOLS
 
 PATCH: Final = "reported-on-delivery"
 
@@ -46,7 +47,7 @@ def _step_ids(core: Core, call_ids: Iterable[str]) -> set[str]:
 
 
 async def await_abandoned(core: Core, tools: Iterable[str]) -> None:
-    """Wait for cancelled calls of these tools to end, since a new call may repeat one of them.
+    """Wait for cancelled writes to end, since a call of these tools may repeat or overtake one of them.
 
     After `task.cancel()`, the task's call is in flight for a moment, and on Temporal until its activity ends.
     """
@@ -54,7 +55,8 @@ async def await_abandoned(core: Core, tools: Iterable[str]) -> None:
     while True:
         with core.lock:
             abandoned = [name for other in core.deliveries if other.is_abandoned for name in other.tools]
-            if not any(name in abandoned for name in names) or not core.config.port.patched(PATCH):
+            patch = PATCH if any(name in abandoned for name in names) else ANY_TOOLS
+            if not (names and abandoned and core.config.port.patched(patch)):
                 return
             latch = core.changed.subscribe()
         await latch.wait()

@@ -154,7 +154,7 @@ async def _finish(core: Core) -> None:
         return None
     for step in unknown_steps(core.state):
         await resolve(core, step, fence=True, is_late=True)
-    found = completion_problems(core)
+    found = await completion_problems(core)
     if found:
         return await escalate(core, "; ".join(found))
     return await close_saga(core, "completed")

@@ -12,6 +12,7 @@ from sagaproof.saga._engine.telemetry import Attempt
 from sagaproof.saga._journal.keys import desk_key_field, join_key
 from sagaproof.saga._journal.state import SagaState, case_name
 from sagaproof.saga._tools.classify import Verdict, classify
+from sagaproof.saga._tools.returned import require_done
 from sagaproof.saga.errors import NotApplied
 
 
@@ -60,7 +61,7 @@ async def send_to_desk(core: Core, package: dict[str, Any], key: str, what: str)
     config = core.config
     if key in config.rejected_by_desk:
         return None
-    attempt = partial(core.send, config.desk.open, core.redactor.case(package), key)
+    attempt = partial(core.send_write, config.desk.open, core.redactor.case(package), key)
     classifier = core.lease.guard(classify_desk_error)
     attempts = await core.run(Attempts(attempt, config.desk_retry, classifier, config.clock), "desk")
     if attempts.error is None:
@@ -114,7 +115,10 @@ async def report_unreadable_journal(config: Config, error: Exception) -> bool:
 
 async def _send_unjournalled(core: Core, case: Case, key: str) -> bool:
     config = core.config
-    attempt = partial(config.port.call, config.desk.open, case, key)
+
+    async def attempt() -> object:
+        return require_done(await config.port.call(config.desk.open, case, key))
+
     attempts = Attempts(attempt, config.desk_retry, classify_desk_error, config.clock)
     await attempts.run(config.port, Attempt(core.state.id, "desk"))
     if attempts.error is not None:

@@ -1,7 +1,7 @@
 """Journal the outcomes of calls, and resolve unknown ones with the `lookup` and `fence` hooks."""
 
 from functools import partial as bound
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 from sagaproof.saga._engine.attempts import Attempts
 from sagaproof.saga._engine.core import Core, describe_error
@@ -35,11 +35,17 @@ async def resolve(
             return await record_partial(
                 core, step, found.answer, "it wrote, then paused, and was not resumed"
             )
+        if isinstance(found, Found) and step.is_incomplete and not core.state.is_unwinding:
+            return await record_partial(core, step, found.answer, f"it wrote, and then failed: {step.error}")
         if isinstance(found, Found):
-            return await record_applied(core, step, found.answer, from_lookup=True)
+            return await record_applied(
+                core, step, found.answer, from_lookup=True, is_unanswered=not step.has_yielded
+            )
         if found is None:
             why = f"{error or step.error or 'its response was lost'}; fenced, so it can no longer be applied"
-            return await record_outcome(core, step, Outcome.FAILED, error=why, is_late=is_late)
+            return await record_outcome(
+                core, step, Outcome.FAILED, error=why, flag="untold" if is_late else None
+            )
     if error is not None:
         await record_outcome(core, step, Outcome.UNKNOWN, error=error)
     return None
@@ -112,18 +118,21 @@ async def call_hook(core: Core, tool: Tool, hook: Hook, step: StepState) -> Atte
     return await core.run(attempts, operation, step.tool, step.call_id, limit=("hook", step.call_id))
 
 
-async def record_applied(core: Core, step: StepState, response: Any, *, from_lookup: bool = False) -> None:
+async def record_applied(
+    core: Core, step: StepState, response: Any, *, is_unanswered: bool, from_lookup: bool = False
+) -> None:
     """Journal that a call was applied, with the reference that its undo needs."""
+    record_ok = bound(record_outcome, core, step, Outcome.OK, flag="unanswered" if is_unanswered else None)
     tool = core.tool(step)
     value, ref, error = serialize_response(response, None if tool is None else tool.ref)
     if tool is None or tool.ref is None:
-        return await record_outcome(core, step, Outcome.OK, response=value, error=error)
+        return await record_ok(response=value, error=error)
     if ref is None and not from_lookup and tool.lookup is not None:
         lookup = await call_hook(core, tool, tool.lookup, step)
         if lookup.error is None and isinstance(lookup.response, Found):
             ref = serialize_response(lookup.response.answer, tool.ref).ref
     if ref is not None or tool.undo_by_key or not tool.cls.is_undone:
-        return await record_outcome(core, step, Outcome.OK, response=value, ref=ref, error=error)
+        return await record_ok(response=value, ref=ref, error=error)
     missing = f"the response has no {tool.ref!r}, which the undo needs"
     return await record_outcome(
         core, step, Outcome.UNKNOWN, response=value, error=f"{missing}; {error}" if error else missing
@@ -134,7 +143,7 @@ async def record_partial(core: Core, step: StepState, response: object, error: s
     """Journal a partial effect. The agent sees it as unknown; compensation treats it as applied."""
     tool = core.tool(step)
     value, ref, _ = serialize_response(response, None if tool is None else tool.ref)
-    await record_outcome(core, step, Outcome.UNKNOWN, response=value, ref=ref, error=error, partial=True)
+    await record_outcome(core, step, Outcome.UNKNOWN, response=value, ref=ref, error=error, flag="partial")
 
 
 async def record_open(core: Core, step: StepState, error: str | None, *, paused: bool = False) -> None:
@@ -161,10 +170,9 @@ async def record_outcome(
     response: Any = None,
     ref: Any = None,
     error: str | None = None,
-    partial: bool = False,
-    is_late: bool = False,
+    flag: Literal["partial", "incomplete", "unanswered", "untold"] | None = None,
 ) -> None:
-    """Journal the outcome of a step."""
+    """Journal the outcome of a step. `flag` names a field of the record to set; see `StepState`."""
     body: dict[str, Any] = {
         "call_id": step.call_id,
         "outcome": outcome.value,
@@ -172,10 +180,8 @@ async def record_outcome(
         "ref": ref,
         "error": error,
     }
-    if partial:
-        body["partial"] = True
-    if is_late:
-        body["untold"] = True
+    if flag is not None:
+        body[flag] = True
     if step.key_lifetime_s:
         body["at"] = core.config.clock()  # see `spent_keys_of`
     try:

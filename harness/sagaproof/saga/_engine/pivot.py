@@ -1,9 +1,10 @@
-"""Allow an irreversible call only when the outcome of every earlier call is known."""
+"""Allow an irreversible call only when the outcome of every earlier call is known, and so is their order."""
 
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from sagaproof.saga._engine.core import Core, describe_error, json_copy
+from sagaproof.saga._engine.doubts import unsettled_overwrites
 from sagaproof.saga._engine.outcomes import resolve
 from sagaproof.saga._journal.state import SagaState, StepState
 from sagaproof.saga._tools.result import Outcome
@@ -49,7 +50,21 @@ async def pivot_refusal(core: Core, tool: Tool, args: dict[str, Any], *, alone: 
     open_before = unknown_steps(core.state)
     for step in open_before:
         await resolve(core, step, fence=True)
-    return unsettled_reason(core) or _newly_failed(open_before) or await _run_before_pivot(core, tool, args)
+    objection = unsettled_reason(core) or _newly_failed(open_before) or await doubt_reason(core)
+    return objection or await _run_before_pivot(core, tool, args)
+
+
+async def doubt_reason(core: Core) -> Objection | None:
+    """Describe the calls that an earlier one may have overwritten; None if there are none."""
+    doubts = await unsettled_overwrites(core, is_ending=False)
+    names = ", ".join(dict.fromkeys(f"{step.tool} ({step.call_id})" for _, step, _ in doubts))
+    if not names:
+        return None
+    return Objection(
+        f"overwritten: {names}",
+        f"an irreversible call is not allowed, because a call that got no response may have overwritten: "
+        f"{names}. Do not repeat them. Finish, so that a person checks them, or give up",
+    )
 
 
 def unsettled_reason(core: Core) -> Objection | None:

@@ -17,6 +17,8 @@ from typing import Any, Final, Protocol
 
 from sagaproof.saga._engine.access import MAY_BLOCK, checkpoint
 from sagaproof.saga._engine.telemetry import Attempt, observed
+from sagaproof.saga._tools.returned import require_success
+from sagaproof.saga._tools.traffic import Watch
 from sagaproof.saga.errors import SagaMisuse
 
 
@@ -34,7 +36,7 @@ class Port(Protocol):
     """The operations that differ between threads and an event loop."""
 
     async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-        """Call a user's function."""
+        """Call a user's function, and raise a failure that it returns."""
 
     async def sleep(self, seconds: float) -> None:
         """Wait between two attempts."""
@@ -106,7 +108,8 @@ class SyncPort(_ProcessPort):
 
     async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Call a function. Raise `SagaMisuse` if it returns a coroutine."""
-        result = function(*args, **kwargs)
+        with Watch():
+            result = require_success(function(*args, **kwargs))
         if inspect.iscoroutine(result):
             result.close()
             raise SagaMisuse(f"{function} is async, and this saga is sync. Use AsyncRuntime")
@@ -184,10 +187,11 @@ class LoopPort(_ProcessPort):
         """Call a function, and await its result if it is awaitable."""
         await checkpoint()
         try:
-            if is_async(function):
-                return await function(*args, **kwargs)
-            result = await asyncio.to_thread(function, *args, **kwargs)
-            return await result if inspect.isawaitable(result) else result
+            with Watch():
+                if is_async(function):
+                    return require_success(await function(*args, **kwargs))
+                result = await asyncio.to_thread(function, *args, **kwargs)
+                return require_success(await result if inspect.isawaitable(result) else result)
         except asyncio.CancelledError as error:
             if _IS_SHIELDED.get():
                 raise _CancelledWithin("an operation that it awaited was cancelled") from error

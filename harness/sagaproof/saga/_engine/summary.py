@@ -8,7 +8,7 @@ from typing import Any
 from sagaproof.saga._cases.case import Case, UndoFailure, build_case
 from sagaproof.saga._cases.steps import CaseStep, StepOutcome, UndoOutcome
 from sagaproof.saga._engine.core import Core, json_copy
-from sagaproof.saga._engine.order import PATCH, doubtful_repeats, doubtful_restores
+from sagaproof.saga._engine.doubts import instructions, unsettled_overwrites
 from sagaproof.saga._engine.pivot import is_successful_call, succeeded_later, unknown_steps
 from sagaproof.saga._journal.state import Note, SagaState, StepState, UndoState
 from sagaproof.saga._tools.result import Outcome
@@ -39,8 +39,7 @@ def case_of(core: Core, cause: str | None) -> Case:
         decisions=[decided.line for decided in state.decisions],
         missed=[redactor.fields(note.body) for note in missed_calls(state)],
     )
-    doubts = (*doubtful_repeats(state), *doubtful_restores(core))
-    case = replace(case, todo=(*_inherited_warnings(state), *case.todo, *doubts))
+    case = replace(case, todo=(*_inherited_warnings(state), *case.todo, *instructions(core)))
     return redactor.case(case.to_json())
 
 
@@ -117,7 +116,7 @@ def _was_made_later(state: SagaState, note: Note) -> bool:
     )
 
 
-def completion_problems(core: Core) -> list[str]:
+async def completion_problems(core: Core) -> list[str]:
     """Return the reasons why the saga cannot be reported as completed."""
     state = core.state
     found = [
@@ -125,8 +124,8 @@ def completion_problems(core: Core) -> list[str]:
         f"{step.error or 'no response was recorded'}"
         for step in owed_steps(state)
     ]
-    if any(doubtful_repeats(state)) and core.config.port.patched(PATCH):
-        found.append("a repeated call may have been overwritten by another call")
+    if await unsettled_overwrites(core, is_ending=True) and not found:
+        found.append("a call may have been overwritten by an earlier one")
     return found + [note.body["text"] for note in missed_calls(state)]
 
 

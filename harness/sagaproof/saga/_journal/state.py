@@ -1,5 +1,6 @@
 """The state of a saga, folded from its records in the same way before and after a restart."""
 
+import math
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -155,6 +156,12 @@ class StepState:
     is_replaced: bool = False  # reissued as another step on a person's decision
     place: int = 0  # its place in the order of effects, as a count of records
     unordered_until: int = 0  # it may have been applied after any step with a place below this
+    settled: float = math.inf  # it was applied before this place, if at all
+    undone: int = 0  # the place of its undo
+    is_unanswered: bool = False  # one of its requests got no response that says whether it was applied
+    is_incomplete: bool = False  # the tool was refused after a first write, so a lookup finds only a part
+    has_yielded: bool = False  # the tool has passed control to its framework instead of returning
+    may_undo_late: bool = False  # a request of its undo has no key and was lost, so it may still arrive
     requested: int = 0  # when the agent last asked for it, as a count of records
     is_repeated: bool = False  # the agent has asked for it more than once
     index: int = 0  # the number of steps before it
@@ -192,6 +199,7 @@ class SagaState:
     """The state of one saga. `apply` folds in one record at a time.
 
     `unreported` holds the successful steps that the agent may not know of, because it has made no call since.
+    `irregular` holds those that may have been applied or undone in another order than they were requested.
     """
 
     id: str
@@ -202,6 +210,7 @@ class SagaState:
     unsettled: dict[str, StepState] = field(default_factory=dict)
     unreported: dict[str, StepState] = field(default_factory=dict)
     irreversible: dict[str, StepState] = field(default_factory=dict)
+    irregular: dict[str, StepState] = field(default_factory=dict)
     same_as: dict[str, str] = field(default_factory=dict)
     unsent: dict[str, int] = field(default_factory=dict)  # the record that lists each call without a step
     origins: dict[str, dict[str, Any]] = field(default_factory=dict)  # see `Core.origins`
@@ -309,13 +318,18 @@ def _outcome(state: SagaState, body: dict[str, Any]) -> None:
     step.is_resolved_late = body.get("untold", False) or goes_on
     if step.outcome is not Outcome.UNKNOWN:
         state.unsettled.pop(step.call_id, None)
+        step.settled = state.number
+    step.is_incomplete |= body.get("incomplete", False)
+    if body.get("unanswered") or (step.outcome is Outcome.UNKNOWN and "open" not in body):
+        step.is_unanswered = True
+        state.irregular[step.call_id] = step
     if step.outcome is Outcome.OK:
         state.unreported[step.call_id] = step
     if step.outcome is Outcome.FAILED:
         state.irreversible.pop(step.call_id, None)
     step.is_paused = body.get("paused", False)
     if body.get("open", False):  # the tool has not returned, so the same id resumes the call
-        step.outcome = None
+        step.outcome, step.has_yielded = None, True
 
 
 def _unwinding(state: SagaState, body: dict[str, Any]) -> None:
@@ -331,23 +345,29 @@ def _undoing(state: SagaState, body: dict[str, Any]) -> None:
 def _undone(state: SagaState, body: dict[str, Any]) -> None:
     step = state.steps[body["call_id"]]
     step.undo_state, step.how = UndoState.UNDONE, body["how"]
-    step.undo_attempts = body["attempts"]
+    step.undo_attempts, step.undone = body["attempts"], state.number
+    step.may_undo_late = body.get("unanswered", False)
+    if step.may_undo_late:
+        state.irregular[step.call_id] = step
 
 
 def _undo_failed(state: SagaState, body: dict[str, Any]) -> None:
     step = state.steps[body["call_id"]]
     step.undo_state = UndoState.UNKNOWN if body["unknown"] else UndoState.FAILED
     step.undo_error, step.undo_attempts = body["error"], body["attempts"]
+    state.irregular[step.call_id] = step  # a retry would follow the undos of earlier steps
 
 
 def _note(state: SagaState, body: dict[str, Any]) -> None:
     if body.get("order") == "last":
         state.steps[body["call_id"]].place = state.number
     elif body.get("order") == "unknown":
-        state.steps[body["call_id"]].unordered_until = state.number
+        step = state.irregular[body["call_id"]] = state.steps[body["call_id"]]
+        step.unordered_until = state.number
     elif "same_as" in body:
         state.same_as[body["call_id"]] = body["same_as"]
-        if (step := state.steps.get(body["same_as"])) is not None:  # a call that awaits approval has none
+        if body["same_as"] in state.steps:  # a call that awaits approval has no step
+            step = state.irregular[body["same_as"]] = state.steps[body["same_as"]]
             step.requested, step.is_repeated = state.number, True
     else:
         state.notes.append(Note(body, len(state.steps)))

@@ -19,12 +19,14 @@ from sagaproof.saga._engine.escalation import classify_desk_error
 from sagaproof.saga._engine.pivot import PivotView
 from sagaproof.saga._engine.ports import is_async
 from sagaproof.saga._temporal import wire
-from sagaproof.saga._tools.classify import Verdict, classify, classify_undo, retry_after
+from sagaproof.saga._tools.classify import Verdict, classify, retry_after
 from sagaproof.saga._tools.key_parameter import KEY
+from sagaproof.saga._tools.returned import require_done, require_success
 from sagaproof.saga._tools.schema import BadArguments
+from sagaproof.saga._tools.traffic import Watch, classify_write
 from sagaproof.saga.errors import NotApplied
 from sagaproof.saga.redaction import redact_text, secrets_in
-from sagaproof.saga.tool import Step, Tool
+from sagaproof.saga.tool import EffectClass, Step, Tool
 
 type Json = dict[str, Any]
 type Activity = Callable[[Json], Awaitable[Json]]
@@ -57,7 +59,8 @@ def _define(
     @activity.defn(name=name)
     async def run(request: dict[str, Any]) -> dict[str, Any]:
         try:
-            return await work(request)
+            with Watch():
+                return await work(request)
         except Exception as error:  # noqa: BLE001 - any error of a tool is classified
             text = message_of(error)
             wait = retry_after(error, time.time())
@@ -83,7 +86,11 @@ async def _run_hook(tool: Tool, hook: str, request: Json) -> Json:
         result = await _call(function, request["args"])
     else:
         result = await _call(function, Step(**request["step"]), **keyed)
-    return wire.encode_result(tool, hook, result)
+    return wire.encode_result(tool, hook, require_done(result) if _writes(tool, hook) else result)
+
+
+def _writes(tool: Tool, hook: str) -> bool:
+    return hook == "undo" or (hook == "call" and tool.cls is not EffectClass.READ)
 
 
 def _arguments(tool: Tool, request: Json) -> Json:
@@ -106,12 +113,12 @@ def _classify(tool: Tool, hook: str, error: Exception) -> Verdict:
             tool.name,
             type(failure).__name__,
         )
-    return classify_undo(error) if hook == "undo" else classify(error)
+    return classify_write(error, undo=hook == "undo") if _writes(tool, hook) else classify(error)
 
 
 async def _open_case(config: Config, request: Json) -> Json:
     ref = await _call(config.desk.open, Case.from_json(request["case"]), request["key"])
-    return {"value": _text_or_none(ref)}
+    return {"value": _text_or_none(require_done(ref))}
 
 
 async def _ask(callback: Callable[..., Any], convert: Callable[[Any], Any], request: Json) -> Json:
@@ -125,7 +132,7 @@ def _text_or_none(value: object) -> str | None:
 
 async def _call(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
     if is_async(function):
-        return await function(*args, **kwargs)
+        return require_success(await function(*args, **kwargs))
     # A thread of its own: in the queue of a shared pool, a call could start after its activity has timed out.
     # The worker's max_concurrent_activities limits the number of threads.
     thread = ThreadPoolExecutor(1, thread_name_prefix="saga-call")
@@ -134,4 +141,4 @@ async def _call(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> A
         result = await asyncio.get_running_loop().run_in_executor(thread, work)
     finally:
         thread.shutdown(wait=False)
-    return await result if inspect.isawaitable(result) else result
+    return require_success(await result if inspect.isawaitable(result) else result)

@@ -14,6 +14,7 @@ from sagaproof.saga._text import encodable
 from sagaproof.saga._tools.classify import Classified, Verdict
 from sagaproof.saga._tools.reference_paths import reference_path, with_value_at
 from sagaproof.saga._tools.serialization import SerializedResponse, holds_secret, serialize_response
+from sagaproof.saga._tools.traffic import is_incomplete
 from sagaproof.saga.errors import NotApplied, NothingToUndo, PartialEffect
 from sagaproof.saga.tool import EffectClass, Found, Tool, Unseen
 
@@ -113,6 +114,8 @@ def encode_error(
         details["partial"] = _encode_response(error.answer, ref)
     elif isinstance(error, NothingToUndo):
         details["nothing_to_undo"] = True
+    elif is_incomplete(error):
+        details["incomplete"] = True
     return exceptions.ApplicationError(f"{name} ({verdict})", details, type=_FAILED, non_retryable=True)
 
 
@@ -149,7 +152,7 @@ def _rebuild(details: dict[str, Any]) -> Classified:
     kinds = {"partial": PartialEffect, "nothing_to_undo": NothingToUndo}
     bases = [kind for field, kind in kinds.items() if field in details]
     error = classified(details["name"], details["text"], Verdict(details["verdict"]), *bases)
-    error.retry_after = details["retry_after"]
+    error.retry_after, error.is_incomplete = details["retry_after"], "incomplete" in details
     if isinstance(error, PartialEffect):
         error.answer = SerializedResponse(*details["partial"])
     return error

@@ -38,6 +38,7 @@ class Classified(Exception):
 
     verdict: Verdict = Verdict.AMBIGUOUS
     retry_after: float | None = None
+    is_incomplete: bool = False
 
 
 _AMBIGUOUS_STATUS: Final = frozenset({408, 409, 444, 460, 499})

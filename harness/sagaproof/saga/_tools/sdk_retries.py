@@ -42,7 +42,7 @@ TESTED: Final = {
 
 def may_have_retried(error: BaseException) -> bool:
     """Return whether a library that the error passed through cannot rule out an earlier request."""
-    if _is_stripes_response_for_the_key(error):
+    if is_stripes_response_for_the_key(error):
         return _by_tenacity(error, frames(error, "tenacity"))  # an outer retry may have had another key
     modules = {
         frame.f_globals.get("__name__") or ""
@@ -68,7 +68,7 @@ def _is_recognized(name: str) -> bool:
     return str(version_of(name, distribution)).startswith(f"{major}.")
 
 
-def _is_stripes_response_for_the_key(error: BaseException) -> bool:
+def is_stripes_response_for_the_key(error: BaseException) -> bool:
     """Stripe's SDK repeats a POST with the same key, so the endpoint's response holds for all attempts.
 
     Credentials, permissions and rate limits are checked before the key is looked up, and a DELETE has no key.
