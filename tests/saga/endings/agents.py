@@ -4,10 +4,12 @@ import asyncio
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
 from functools import partial, update_wrapper
+from itertools import takewhile
 from random import Random
 
+import httpx
 from pydantic import BaseModel
-from tests.saga.endings.service import ORIGINAL, Crash
+from tests.saga.endings.service import ORIGINAL, Crash, Rejected, Throttled
 
 from sagaproof.saga import ABSENT, Call, Found, Retry, Tool
 
@@ -68,10 +70,10 @@ def generate(seed):
     count, targets = (1, "x") if is_narrow else (random.randint(1, 3), "xxy")
     tools = [_declaration(random, f"tool{number}", may_create=not is_narrow) for number in range(count)]
     first = tools[0]
-    if not first.creates and first.effect != "irreversible" and random.random() < 0.3:
-        effects = ["compensable"] if first.effect == "compensable" else ["convergent", "reversible"]
-        options = _options(random)
-        tools.append(Declaration("twin", first.table, False, random.choice(effects), 1, options))
+    if not first.creates and random.random() < 0.5:
+        tools.append(replace(_declaration(random, "twin", may_create=False), table=first.table))
+    if random.random() < 0.2:
+        tools.append(Declaration("mail", "mail", True, "irreversible", 1, _options(random)))
     turns = []
     for number in range(random.randint(2, 5)):
         chosen = {tool.table: tool for tool in random.choices(tools, k=random.choice([1, 1, 1, 2]))}
@@ -95,6 +97,8 @@ def _declaration(random, name, *, may_create):
 
 def _options(random):
     shares = {"key": 0.85, "lookup": 0.4, "fence": 0.3, "before": 0.3, "ref": 0.5, "still_stands": 0.3}
+    shares |= {"ref is the change": 0.5, "undo by key": 0.2, "undo without key": 0.2}
+    shares |= {"http": 0.5, "returns": 0.5, "reads back": 0.2, "writes again": 0.2}
     return frozenset(option for option, share in shares.items() if random.random() < share)
 
 
@@ -113,24 +117,55 @@ class Client:
     def _request(self, operation, work):
         return self.service.request(self.declared.name, operation, work)
 
-    def _apply(self, target, value):
+    def _write(self, operation, work):
+        """Make a write. Over HTTP, another request may follow, and an error response may be returned."""
+        options = self.declared.options
+        if "http" not in options:
+            return self._request(operation, work)
+        response = self._over_http("POST", operation, work)
+        for option, method in (("reads back", "GET"), ("writes again", "PATCH")):
+            if option in options and response.is_success:
+                response = self._over_http(method, "follow-up", response.json)
+        return response if "returns" in options else response.raise_for_status().json()
+
+    def _over_http(self, method, operation, work):
+        def respond(_request):
+            try:
+                return httpx.Response(200, json=self._request(operation, work) or {})
+            except (Rejected, Throttled) as error:
+                return httpx.Response(error.status, json={"id": "error", "change": "error"})
+            except TimeoutError:
+                return httpx.Response(504, json={})
+
+        with httpx.Client(transport=httpx.MockTransport(respond), trust_env=False) as client:
+            return client.request(method, "http://service.test")
+
+    def _apply(self, target, value, fields):
         declared, service = self.declared, self.service
         if declared.effect not in UNDONE:
             service.lasting.add(target)
-        service.has_irreversible_effect |= declared.effect == "irreversible"
+        if declared.effect == "irreversible" and service.at_pivot is None:
+            service.at_pivot = fields
         return service.create(f"{target}={value}") if declared.creates else service.set(target, value)
 
     def _revert(self, step):
+        answer = self.service.fence(step.key) if "undo by key" in self.declared.options else step.answer
+        if answer is None:
+            return None
         if self.declared.creates:
-            return self.service.delete(step.answer["id"])
-        return self.service.set(step.args["target"], step.before or step.answer["previous"])
+            return self.service.delete(answer["id"])
+        return self.service.set(step.args["target"], step.before or answer["previous"])
 
     def call(self, target, value, *, key):
-        apply, honours_key = partial(self._apply, target, value), "key" in self.declared.options
-        return self._request("call", lambda: self.service.once(key, apply, honours_key=honours_key))
+        apply = partial(self._apply, target, value, dict(self.service.fields))
+        honours_key = "key" in self.declared.options
+        return self._write("call", lambda: self.service.once(key, apply, honours_key=honours_key))
 
     def undo(self, step, *, key):
-        self._request("undo", lambda: self.service.once(key, partial(self._revert, step)))
+        return self._write("undo", lambda: self.service.once(key, partial(self._revert, step)))
+
+    def undo_without_key(self, step):
+        return self._write("undo", partial(self._revert, step))
 
     def lookup(self, step):
         response = self._request("lookup", lambda: self.service.responses.get(step.key))
@@ -144,7 +179,13 @@ class Client:
         return self._request("before", lambda: self.service.get(args["target"]))
 
     def still_stands(self, step):
-        return self._request("still_stands", lambda: self.service.items[step.answer["id"]] is not None)
+        if self.declared.creates:
+            return self._request("still_stands", lambda: self.service.items[step.answer["id"]] is not None)
+        value = step.args["value"]
+        has_changed = step.answer is None or step.answer["previous"] != value
+        return self._request(
+            "still_stands", lambda: has_changed and self.service.get(step.args["target"]) == value
+        )
 
 
 def tools_of(agent, service, *, is_async):
@@ -154,18 +195,22 @@ def tools_of(agent, service, *, is_async):
 def _tool(declared, client, *, is_async):
     names = {"call"} | declared.options & {"lookup", "fence"}
     if declared.effect in UNDONE:
-        optional = {"before", "still_stands"} if declared.creates else {"before"}
-        names |= {"undo"} | declared.options & optional
+        names |= {"undo"} | declared.options & {"before", "still_stands"}
     wrap = _suspending if is_async else partial
     hooks = {name: update_wrapper(wrap(getattr(client, name)), getattr(client, name)) for name in names}
+    if "undo" in hooks and declared.options & {"undo without key", "undo by key"} == {"undo without key"}:
+        hooks["undo"] = update_wrapper(wrap(client.undo_without_key), client.undo_without_key)
     if "undo" in hooks:
-        hooks["undo"].__name__ = f"undo_{declared.table}"
+        hooks["undo"].__name__ = f"undo_{declared.name}"
     return Tool(
         name=declared.name,
         effect=declared.effect,
         schema=Arguments,
         key="key" in declared.options,
-        ref="id" if "ref" in declared.options else None,
+        ref=("change" if "ref is the change" in declared.options else "id")
+        if "ref" in declared.options
+        else None,
+        undo_by_key="undo" in hooks and "undo by key" in declared.options,
         retry=Retry(declared.attempts, wait_s=0),
         **hooks,
     )
@@ -188,6 +233,7 @@ class Request:
     wish: Wish
     call_id: str | None
     told: str = "nothing"
+    is_replay: bool = False
 
 
 @dataclass
@@ -214,7 +260,19 @@ class Player:
                 await self._recover()
         while not await self._survives(self._end()):
             await self._recover(replays=False)
-        return {"status": self.saga.ending.status.value, "told": self._story(), **self._expectations()}
+        ending = {"status": self.saga.ending.status.value, "told": self._story(), "pivots": [*self._pivots()]}
+        return ending | self._expectations(self.requests)
+
+    def _pivots(self):
+        """Yield the values on which each irreversible call may go out."""
+        for number, request in enumerate(self.requests):
+            if request.wish.tool.effect == "irreversible" and request.told != "failed":
+                earlier = self.requests[:number]
+                yield self._expectations(earlier)["values"]
+                if request.is_replay:  # the calls that the replay has yet to reach are in place already
+                    calls = {one.call_id for one in takewhile(lambda one: one.is_replay, reversed(earlier))}
+                    ahead = [one for one in earlier if one.call_id not in calls]
+                    yield self._expectations(earlier + ahead)["values"]
 
     def _is_distinguishable(self, wish):
         """An equal creation counts as a repeat while the first is unconfirmed, or just after a crash."""
@@ -299,7 +357,7 @@ class Player:
             for request in script if replays and self.agent.ids == "replayed" else ():
                 if request.wish in created:
                     continue
-                again = Request(request.wish, request.call_id)
+                again = Request(request.wish, request.call_id, is_replay=True)
                 await self._send([again])
                 if again.told == "ok" and again.wish.tool.creates:
                     created.add(again.wish)
@@ -310,14 +368,14 @@ class Player:
     def _story(self):
         return [f"{one.call_id} {one.wish.tool.name} {_item(one.wish)}: {one.told}" for one in self.requests]
 
-    def _expectations(self):
+    def _expectations(self, requests):
         """A field has the value that was confirmed last, or a later one whose outcome the agent lacks.
 
         An item exists once for each confirmed wish, and at most once for each other.
         """
         values = defaultdict(lambda: [ORIGINAL])
         wishes, confirmed = defaultdict(set), defaultdict(set)
-        for request in self.requests:
+        for request in requests:
             wish = request.wish
             if wish.tool.creates:
                 wishes[_item(wish)].add(wish)

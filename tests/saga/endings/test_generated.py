@@ -2,6 +2,7 @@
 
 import asyncio
 from collections import Counter
+from dataclasses import replace
 from pprint import pformat
 
 import pytest
@@ -9,7 +10,7 @@ from temporalio import workflow
 from temporalio.client import Client
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 from tests.saga.endings.agents import Player, generate, tools_of
-from tests.saga.endings.service import Service
+from tests.saga.endings.service import REFUSALS, Service
 from tests.seeds import seed_or
 from tests.temporal_server import development_server
 
@@ -35,11 +36,12 @@ def judge(runs):
     """Assert that no ending is false, and that the runtime has not achieved that by escalating."""
     false = []
     for agent, service, played in runs:
-        errors = []
+        service.take_late_requests()
+        errors = service.errors_at_pivot(played["pivots"])
         if played["status"] == "completed":
-            errors = service.errors_if_completed(played["values"], played["counts"])
+            errors += service.errors_if_completed(played["values"], played["counts"])
         elif played["status"] == "compensated":
-            errors = service.errors_if_compensated()
+            errors += service.errors_if_compensated()
         if errors:
             false.append((len(service.log), agent.seed, errors, agent.tools, played, service.log))
     assert not false, f"{len(false)} false endings. The shortest:\n{pformat(min(false), width=160)}"
@@ -68,8 +70,8 @@ class Awaitable:
         return method if callable(member) else member
 
 
-async def run_locally(agent, kind):
-    service = Service(agent.seed)
+async def run_locally(agent, kind, **options):
+    service = Service(agent.seed, **options)
     tools = tools_of(agent, service, is_async=kind is AsyncRuntime)
     runtimes = []
 
@@ -89,6 +91,19 @@ async def run_locally(agent, kind):
 @pytest.mark.parametrize("kind", [Runtime, AsyncRuntime])
 async def test_no_false_ending_on_a_local_runtime(kind, count):
     judge([await run_locally(agent, kind) for agent in agents(count)])
+
+
+@pytest.mark.parametrize("kind", [Runtime, AsyncRuntime])
+async def test_an_agent_whose_calls_all_get_an_answer_is_not_escalated(kind):
+    statuses = Counter()
+    for agent in agents(150):
+        if all(tool.effect != "irreversible" for tool in agent.tools):  # giving up past the pivot escalates
+            turns = tuple(replace(turn, deadline=None, crashes_afterwards=False) for turn in agent.turns)
+            _, _, played = await run_locally(
+                replace(agent, turns=turns), kind, faults=lambda name: REFUSALS if name == "call" else {}
+            )
+            statuses[played["status"]] += 1
+    assert statuses.keys() == {"completed", "compensated"}, statuses
 
 
 HOSTED = {}
