@@ -189,7 +189,7 @@ def _read_pyproject(project: Path) -> str:
 
 
 def _is_xdist_controller(config: pytest.Config) -> bool:
-    """Return whether this process may have to merge report parts that pytest-xdist workers write."""
+    """Return whether this process may have to merge the reports of pytest-xdist workers."""
     if config.getoption("dist", "no") == "no" or hasattr(config, "workerinput"):
         return False
     project = config.rootpath / "pyproject.toml"

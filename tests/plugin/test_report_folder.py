@@ -1,7 +1,15 @@
 """--saga-report: one report of all explored tests, whole or absent."""
 
 import json
+import os
+import socket
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
+
+import pytest
 
 TESTS = """
     from sagaproof import explore
@@ -55,12 +63,66 @@ def test_stable_reports_are_the_same_bytes_with_each_run(example: Any) -> None:
         assert str(made.path) not in one
 
 
-def test_parts_of_a_run_that_was_killed_do_not_get_into_the_next_report(example: Any) -> None:
-    made = example({"test_it": TESTS, "out/.parts/0000.part.json": "{"})
+WAITS = """
+    import os, socket
 
-    ran = made.run("--saga-report=out", "-k", "right").came_to(0, passed=1, deselected=2)
+    def test_waits():
+        with socket.socket(socket.AF_UNIX) as line:
+            line.connect("line")
+            is_fork = "WITH_FORK" in os.environ
+            if is_fork and os.fork():
+                os.wait()
+            line.send(b".")
+            line.recv(1)
+            if is_fork:
+                os._exit(0)
+"""
 
-    assert json.loads(ran.text("out/report.json"))["problems"] == []
+
+@contextmanager
+def waiting_session(made: Any, *options: str, **variables: str) -> Iterator[subprocess.Popen[bytes]]:
+    """Start a session that has run its explored tests, and let it finish at the end of the block."""
+    plugins = ("-p", "_sagaproof_pytest", "-p", "xdist.plugin", "-W", "ignore")
+    command = [sys.executable, "-m", "pytest", *plugins, "--saga-report=out", *options]
+    with socket.socket(socket.AF_UNIX) as server:
+        server.bind("line")
+        server.listen()
+        server.settimeout(120)
+        with subprocess.Popen(command, cwd=made.path, env=os.environ | variables) as session:
+            line, _ = server.accept()
+            with line:
+                line.recv(1)
+                yield session
+
+
+def reported_tests(made: Any) -> list[str]:
+    report = json.loads((made.path / "out/report.json").read_text())
+    return [scenario["name"].partition("::")[2] for scenario in report["scenarios"]]
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("workers", ["-n0", "-n1"])
+def test_a_second_session_is_refused_and_the_first_report_is_whole(example: Any, workers: str) -> None:
+    made = example({"test_it": TESTS, "test_waits": WAITS})
+
+    with waiting_session(made, workers):
+        second = made.run("--saga-report=out", "-k", "right")
+        listing = made.run("--saga-report=out", "--collect-only")
+
+    second.came_to(4).reports_error("<project>/out", "--saga-report")
+    assert listing.result.ret == 0
+    assert reported_tests(made) == ["test_broken", "test_right", "test_wrong"]
+
+
+@pytest.mark.integration
+def test_a_killed_session_whose_fork_lives_on_leaves_nothing_in_the_way(example: Any) -> None:
+    made = example({"test_it": TESTS, "test_waits": WAITS})
+
+    with waiting_session(made, WITH_FORK="1") as session:
+        session.kill()
+        session.wait()
+        made.run("--saga-report=out", "-k", "right").came_to(0, passed=1, deselected=3)
+        assert reported_tests(made) == ["test_right"]
 
 
 def test_without_an_explored_test_there_is_no_report(example: Any) -> None:

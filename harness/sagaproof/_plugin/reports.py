@@ -1,13 +1,12 @@
 """Collect the results of explored tests, write the report of the session, and format the terminal summary."""
 
-import shutil
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypedDict
 
 from sagaproof._api.report_outputs import Publisher
-from sagaproof._report.files import merge_parts, merge_reports, write_part, write_reports
+from sagaproof._report.files import merge_reports, write_reports
 from sagaproof._report.formatting import group_by_message, plural
 from sagaproof._report.gates import Gates
 from sagaproof._report.json_file import from_json
@@ -19,36 +18,6 @@ from sagaproof._report.text.messages import effect_warnings, gap_names, notice_m
 from sagaproof._report.text.trace import replay_lines
 from sagaproof._report.text.undo_coverage import code_lines
 from sagaproof._report.tool_table import tool_lines
-
-
-class ReportFolder:
-    """The report directory.
-
-    Each process writes a part for each test to a hidden subdirectory, so a worker that dies loses only its
-    own.
-    """
-
-    def __init__(self, folder: Path) -> None:
-        self._path = folder
-        self._parts = folder / ".parts"
-
-    def begin(self) -> None:
-        """Delete the parts that an aborted session left behind."""
-        shutil.rmtree(self._parts, ignore_errors=True)
-
-    def add(self, report: Report) -> None:
-        """Write the part of one test."""
-        write_part(report, self._parts)
-
-    def merged(self) -> Report:
-        """Return the merged parts."""
-        return merge_parts(self._parts)
-
-    def write(self, report: Report) -> list[Path]:
-        """Write the report and delete the parts. Raises `UsageError`."""
-        written = write_reports(report, self._path)
-        shutil.rmtree(self._parts, ignore_errors=True)
-        return written
 
 
 class Line(NamedTuple):
@@ -64,12 +33,16 @@ class SessionReport:
     `is_nested` is true if the `sagaproof` command started the session; it writes the step summary itself.
     """
 
-    def __init__(self, publisher: Publisher, folder: ReportFolder | None) -> None:
+    def __init__(self, publisher: Publisher, folder: Path | None) -> None:
         self.publisher = publisher
         self.is_nested = False
         self.gates: tuple[GatePart, ...] = ()
         self._folder = folder
         self._parts: dict[str, Report] = {}
+
+    def wants_report(self) -> bool:
+        """Return whether the whole report of each test is needed at the end."""
+        return self._folder is not None or self.publisher.wants_report()
 
     def record(self, name: str, whole: str) -> None:
         """Record the report of a test. For a rerun test, the last one counts."""
@@ -78,14 +51,15 @@ class SessionReport:
 
     def finish(self, *, verbose: bool) -> Iterator[Line]:
         """Evaluate the gates, write the files and yield the messages. Raises `UsageError`."""
-        report = merge_reports(list(self._parts.values())) if self._folder is None else self._folder.merged()
+        report = merge_reports(list(self._parts.values()))
         if not report.scenarios and not report.problems:
             yield from self._lines_without_report()
             return
         report = self.publisher.evaluate(report)
         self.gates = report.gates
         if self._folder is not None:
-            yield from (Line(f"report: {_relative_path(path)}") for path in self._folder.write(report))
+            written = write_reports(report, self._folder)
+            yield from (Line(f"report: {_relative_path(path)}") for path in written)
         yield from map(Line, self.publisher.write(report))
         yield from () if self.is_nested else map(Line, self.publisher.summarize(report))
         for gate in report.gates:

@@ -44,16 +44,11 @@ from sagaproof._plugin.machines import (
     write_results,
 )
 from sagaproof._plugin.options import PytestOptions, select_for_plan
-from sagaproof._plugin.reports import (
-    CampaignSummary,
-    ReportFolder,
-    SessionReport,
-    summarize_campaign,
-    summary_lines,
-)
+from sagaproof._plugin.reports import CampaignSummary, SessionReport, summarize_campaign, summary_lines
 from sagaproof._plugin.state_hint import state_hints
 from sagaproof._printable import printable
 from sagaproof._report.build.scenario import build
+from sagaproof._report.files import reserved
 from sagaproof._report.json_file import as_json
 from sagaproof._report.redactor import Redactor
 from sagaproof._report.schema import Report, ScenarioPart
@@ -98,7 +93,6 @@ class PytestSession:
         self._config = config
         self._is_worker = hasattr(config, "workerinput")
         self._error: SagaproofError | None = None
-        self._folder: ReportFolder | None = None
         self._worlds: dict[str, FaultFreeWorld] = {}
         self._running: WorldHandle | None = None
         self._unreported: dict[str, CampaignSummary] = {}
@@ -112,24 +106,27 @@ class PytestSession:
         self.listeners: list[Callable[[Report], object]] = []
         """Called with the report of each campaign that this process runs."""
         self._final_lines: list[str] = []
-        self._options = self._read_options()
-        self.session_report = SessionReport(
-            Publisher() if self._options is None else self._options.publisher, self._folder
+        self._options = options = self._read_options(stack)
+        self.session_report = (
+            SessionReport(Publisher(), None)
+            if options is None
+            else SessionReport(options.publisher, options.report)
         )
 
-    def _read_options(self) -> PytestOptions | None:
+    def _read_options(self, held: ExitStack) -> PytestOptions | None:
         """Read the options. A pytest-xdist worker cannot report a usage error, so its tests fail with it."""
         try:
             options = PytestOptions(self._config)
+            if options.report is not None and self._writes_reports:
+                held.enter_context(reserved(options.report))
         except UsageError as error:
             self._reject(error)
             return None
-        if options.report is not None:
-            self._folder = ReportFolder(options.report)
-            self.listeners.append(self._folder.add)
-            if not self._is_worker:
-                self._folder.begin()
         return options
+
+    @property
+    def _writes_reports(self) -> bool:
+        return not (self._is_worker or self._config.getoption("collectonly"))
 
     def _reject(self, error: UsageError) -> None:
         if not self._is_worker:
@@ -319,11 +316,8 @@ class PytestSession:
         if plan is None:
             remember_failures(item, part)
         self._unreported[item.nodeid] = self._summary_of(report)
-        try:
-            for listener in self.listeners:
-                listener(report)
-        except SagaproofError as error:
-            raise CampaignFailed(f"harness error: {error.slug}: {error}", campaign) from error
+        for listener in self.listeners:
+            listener(report)
         if campaign.was_interrupted:
             item.session.shouldstop = "interrupted while exploring"
         if part.exit_code:
@@ -336,7 +330,7 @@ class PytestSession:
 
     def _summary_of(self, report: Report) -> CampaignSummary:
         part = report.scenarios[0]
-        whole = as_json(report) if self.session_report.publisher.wants_report() else ""
+        whole = as_json(report) if self.session_report.wants_report() else ""
         verbose = self._config.option.verbose > 0
         line = first_line(part, replayed=self._plan, verbose=verbose)
         return summarize_campaign(part, line, whole, verbose=verbose)
@@ -419,12 +413,8 @@ class PytestSession:
                     "kept": result.tests_to_keep(),
                 }
             )
-            try:
-                for listener in self.listeners:
-                    listener(whole)
-            except SagaproofError as unwritten:
-                report.outcome, report.longrepr = "failed", machine_failure(unwritten, item)
-                return
+            for listener in self.listeners:
+                listener(whole)
         report.sagaproof_machines = summaries  # type: ignore[attr-defined]  # travels with the report
         if error is None or not report.failed or not hasattr(getattr(item, "cls", None), "sagaproof_machine"):
             return
@@ -462,7 +452,7 @@ class PytestSession:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
-        if self._is_worker or self._config.getoption("collectonly"):
+        if not self._writes_reports:
             return
         if self._plan is not None and not self._summaries and session.exitstatus in COMPLETED:
             self._add_final_line(session, f"harness error: {self._plan!r} was replayed in no test")

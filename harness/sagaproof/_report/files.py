@@ -1,21 +1,19 @@
-"""Write report files atomically, and collect the partial reports of several processes."""
+"""Write report files atomically, and keep a second session out of their folder."""
 
-import hashlib
 import os
-from collections.abc import Mapping
-from contextlib import ExitStack
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Final
+lazy import fcntl
 
-from sagaproof._input import REPORT_BYTES_MAX, read_text
-from sagaproof._report.json_file import as_json, from_json
+from sagaproof._report.json_file import as_json
 from sagaproof._report.schema import Report
 from sagaproof.errors import UsageError
 lazy from sagaproof._report.html.page import as_html
 lazy from sagaproof._report.text.console import as_text
 
 _ANOTHER_FOLDER: Final = "Choose another folder, or make this one writable."
-_SUFFIX = ".part.json"
 _BYTES_MAX: Final = 1024 * 1024
 """GitHub does not show a larger step summary."""
 
@@ -63,38 +61,33 @@ def _write_temporary(path: Path, text: str, cleanup: ExitStack) -> Path:
     return draft
 
 
-def write_part(report: Report, folder: Path) -> Path:
-    """Atomically write one process's partial report, replacing an earlier one of the same scenarios."""
-    names = (scenario.name for scenario in report.scenarios)
-    digest = hashlib.sha256("\0".join(names).encode()).hexdigest()[:16]
-    path = folder / f"{digest}{_SUFFIX}"
-    write_atomically({path: as_json(report)})
-    return path
-
-
-def merge_parts(folder: Path) -> Report:
-    """Combine the partial reports in `folder`, if any. Unreadable and unfinished ones become `problems`."""
-    reports: list[Report] = []
-    problems: list[str] = []
-    for path in sorted(folder.glob(f"*{_SUFFIX}")):
+@contextmanager
+def reserved(folder: Path) -> Iterator[None]:
+    """Hold a report folder until the block or the process ends. Raises `UsageError` if it is taken."""
+    with ExitStack() as held:
         try:
-            reports.append(from_json(read_text(path, REPORT_BYTES_MAX), where=f"part {path.name}"))
-        except (UsageError, OSError, ValueError) as error:
-            problems.append(f"part {path.name} cannot be read: {error}")
-    problems += [
-        f"part {path.name} is incomplete: its process exited early" for path in sorted(folder.glob(".*.part"))
-    ]
-    return merge_reports(reports, problems)
+            folder.mkdir(parents=True, exist_ok=True)
+            descriptor = os.open(folder, os.O_RDONLY)
+            held.callback(os.close, descriptor)
+            os.register_at_fork(after_in_child=held.close)  # or a fork that outlives us would keep the lock
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise UsageError(
+                f"another pytest session is writing its report to {folder}",
+                advice="Give each session its own --saga-report. sagaproof report --merge joins them.",
+            ) from None
+        except OSError:
+            pass  # a file system without locks; a folder that cannot be written is reported at the end
+        yield
 
 
-def merge_reports(reports: list[Report], problems: list[str] | None = None) -> Report:
+def merge_reports(reports: list[Report]) -> Report:
     """Concatenate reports, with the scenarios stably sorted by name."""
     scenarios = [scenario for report in reports for scenario in report.scenarios]
-    known = [problem for report in reports for problem in report.problems]
     return Report(
         version=next((report.version for report in reports if report.version), None),
         scenarios=tuple(sorted(scenarios, key=lambda scenario: scenario.name)),
-        problems=(*known, *(problems or ())),
+        problems=tuple(problem for report in reports for problem in report.problems),
     )
 
 
