@@ -27,7 +27,6 @@ from sagaproof._search.campaign import Campaign, RegressionTest
 from sagaproof._search.collector import Collector
 from sagaproof._search.expected_findings import Outcome
 from sagaproof.errors import SagaproofError
-from sagaproof.saga.redaction import redact_text
 
 __all__ = ["RESULTS", "MachineResult", "VacuousMachine", "failure_report", "regression_test"]
 
@@ -109,9 +108,9 @@ class MachineResult:
         return [*(shrunk[kind] for kind in self.session.found), *others]
 
     def _program(self, history: History, name: str) -> str:
-        """Return the test for an example that was not shrunk. Its credentials are always redacted."""
+        """Return the test for an example that was not shrunk. It reads credentials from the environment."""
         settings = self.session.trials.settings
-        script = _redact_script(history.script, Redactor(settings.redact, [history]))
+        script = _with_variables(history.script, Redactor(settings.redact, [history]))
         lessons = RestFakes(self.session.trials.runner.world.state).lessons
         return as_test(self.machine, script, history.plan, test_name(name), settings.level, lessons=lessons)
 
@@ -119,7 +118,7 @@ class MachineResult:
         return {rule: self._redacted(why) for rule, why in self.session.tables.never().items()}
 
     def _redacted(self, text: str) -> str:
-        return redact_text(text, self.session.trials.settings.redact)
+        return Redactor(self.session.trials.settings.redact).text(text)
 
     def as_json(self) -> dict[str, Any]:
         """Return the statistics and findings as JSON data."""
@@ -199,8 +198,7 @@ def regression_test(
     redactor = Redactor(trials.settings.redact, [trial.history])
     script = _redact_script(trial.script, redactor)
     if script != trial.script and not _reproduces(trials, script, trial, kind):
-        variables = Variables(keeps_literals=is_kept)
-        script = with_arguments(trial.script, lambda args: variables.replaced(args, redactor.data(args)))
+        script = _with_variables(trial.script, redactor, keeps_literals=is_kept)
     name, lessons = test_name(kind.problem), _lessons_of(trials, trial)
     return _renamed(
         as_test(machine, script, trial.plan, name, trials.settings.level, lessons=lessons), trials
@@ -229,6 +227,11 @@ def _redact_script(script: Script, redactor: Redactor) -> Script:
         }
 
     return with_arguments(script, hidden)
+
+
+def _with_variables(script: Script, redactor: Redactor, *, keeps_literals: bool = False) -> Script:
+    variables = Variables(keeps_literals=keeps_literals)
+    return with_arguments(script, lambda args: variables.replaced(args, redactor.data(args)))
 
 
 def _reproduces(trials: ScriptRuns, script: Script, trial: ScriptRun, kind: Kind) -> bool:

@@ -1,4 +1,4 @@
-"""Find the credentials among the positional arguments of a call, for which a Mock has no names."""
+"""Find the credentials and personal details among positional arguments, for which a Mock has no names."""
 
 import ast
 import linecache
@@ -11,6 +11,7 @@ from typing import Final
 from sagaproof._intercept.function_calls import FunctionCall
 from sagaproof._wire.messages import Request
 from sagaproof._wire.normalize import leaves, plain
+from sagaproof._wire.personal_details import names_a_detail
 from sagaproof.saga.redaction import is_secret
 
 _TAKES_A_PASSWORD: Final = re.compile(
@@ -28,7 +29,7 @@ def with_secret_arguments(request: Request, call: FunctionCall) -> Request:
     is_unnamed = "args" in (request.params or ()) and not any(map(is_secret, call.kwargs))
     if not secrets and is_unnamed and _TAKES_A_PASSWORD.search(request.target.path):
         secrets = [value for value in call.args if isinstance(value, str | bytes)][-1:]
-    texts = {plain(value) for value in secrets if isinstance(value, str | bytes)}
+    texts = {str(plain(value)) for value in secrets if isinstance(value, str | bytes | int)}
     if not texts:
         return request
     paths = tuple(path for path, text in leaves(plain(request.params)) if text in texts)
@@ -60,6 +61,8 @@ def _secret_positions(code: CodeType, offset: int, count: int) -> tuple[int, ...
 
 def _names_a_secret(node: ast.expr) -> bool:
     """Whether an expression is like `password`, `settings.API_KEY` or `os.environ["DB_PASSWORD"]`."""
+    if not isinstance(node, ast.Constant) and names_a_detail(ast.unparse(node)):
+        return True
     match node:
         case ast.Name(id=name) | ast.Attribute(attr=name) | ast.Subscript(slice=ast.Constant(str(name))):
             return is_secret(name) or name == "pw"

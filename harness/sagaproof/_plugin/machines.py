@@ -19,7 +19,6 @@ from sagaproof._report.text.checked import checked_line
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof.errors import SagaproofError
-from sagaproof.saga.redaction import redact_text
 lazy from sagaproof._machine.run_script import Found
 
 _TOOLS_MAX: Final = 5
@@ -157,9 +156,7 @@ def machine_failure(error: BaseException, item: pytest.Item, problems: str = "")
     For any other exception return None, so that its traceback is shown.
     """
     if isinstance(error, SagaproofError):
-        text = (
-            f"harness error: {error.slug}: {redact_text(str(error))}\n explain {explain_command(error.slug)}"
-        )
+        text = f"harness error: {error.slug}: {error}\n explain {explain_command(error.slug)}"
     elif isinstance(error, VacuousMachine):
         text = f"VacuousMachine: {error}"
     elif problems and are_problems(error):

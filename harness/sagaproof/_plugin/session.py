@@ -1,6 +1,7 @@
 """The pytest hooks that provide the `world` fixture and run a campaign in place of each explored test."""
 
 import inspect
+import re
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
@@ -70,7 +71,7 @@ _NAME = "sagaproof-session"
 _WIDTH_MAX = 110
 _CALLS_MAX = 1_000_000
 COMPLETED = {pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.NO_TESTS_COLLECTED}
-_REDACTOR = pytest.StashKey[Redactor]()
+_CAMPAIGN = pytest.StashKey[Campaign]()
 
 
 def session_of(config: pytest.Config) -> PytestSession:
@@ -257,8 +258,7 @@ class PytestSession:
                 runs.show_output()  # the test itself failed, or one plan was replayed
         if self._replayed_in > 1 and plan_did_not_apply(campaign):
             pytest.skip(f"the plan does not apply to this test: {campaign.errors[0]}")
-        if self._plan is not None:  # a replay shows what the saga prints and logs
-            item.stash[_REDACTOR] = Redactor.of(campaign)
+        item.stash[_CAMPAIGN] = campaign
         self._conclude(item, campaign)
 
     def _campaign(self, item: pytest.Function, exploration: Exploration, runs: ItemRuns | None) -> Campaign:
@@ -366,10 +366,10 @@ class PytestSession:
             failure = plain_failure(error.text, *exploration.site)
         with _without_traceback(item, failure):
             report = yield
-        if report.sections and not is_copy(item) and exploration is not None:
-            names = None if self._options is None else self._options.project.redact
-            redactor = item.stash.get(_REDACTOR, None) or Redactor(names or ())
-            report.sections = [(title, redactor.text(text)) for title, text in report.sections]
+        if exploration is not None and not is_copy(item):
+            self._redact(report, item.stash.get(_CAMPAIGN, None), error)
+            if call.when == "teardown" and _CAMPAIGN in item.stash:
+                del item.stash[_CAMPAIGN]
         if not has_result:
             return report
         report.sagaproof = self._unreported.pop(item.nodeid)  # type: ignore[attr-defined]  # travels with the report
@@ -378,6 +378,24 @@ class PytestSession:
             if exploration.agent is not None and error.campaign is not None and not error.campaign.errors:
                 self._omit_captured_output(report)
         return report
+
+    def _redact(
+        self, report: pytest.TestReport, campaign: Campaign | None, error: BaseException | None
+    ) -> None:
+        """Redact what pytest itself prints of a test: its captured output and its traceback."""
+        has_traceback = report.failed and not isinstance(error, CampaignFailed)
+        if not (report.sections or has_traceback):
+            return
+        names = None if self._options is None else self._options.project.redact
+        redactor = Redactor(names or ()) if campaign is None else Redactor.of(campaign)
+        report.sections = [(title, _as_text(redactor.text(text))) for title, text in report.sections]
+        # The problems of a machine quote regression tests, in which `password=` is followed by code.
+        hide = redactor.details if are_problems(error) else redactor.text
+        if has_traceback and (text := _as_text(hide(report.longreprtext))) != report.longreprtext:
+            crash = getattr(report.longrepr, "reprcrash", None)
+            report.longrepr = failure = plain_failure(text, report.location[0], (report.location[1] or 0) + 1)
+            if crash is not None:
+                failure.reprcrash.message = _as_text(hide(crash.message))
 
     def record(self, report: pytest.TestReport) -> None:
         """Record the result of an explored test that ran in this process or in a worker."""
@@ -396,7 +414,7 @@ class PytestSession:
     ) -> None:
         """Attach the results of the machines that a test ran to its report. `error` is what it raised."""
         summaries: list[MachineSummary] = []
-        part = None
+        part = campaign = None
         for number, result in enumerate(results, start=1):
             campaign = result.campaign(item.nodeid if number == 1 else f"{item.nodeid} ({number})")
             if result.error is not None and result.error is not error:  # the test caught it
@@ -416,8 +434,13 @@ class PytestSession:
             for listener in self.listeners:
                 listener(whole)
         report.sagaproof_machines = summaries  # type: ignore[attr-defined]  # travels with the report
-        if error is None or not report.failed or not hasattr(getattr(item, "cls", None), "sagaproof_machine"):
-            return
+        if error is not None and report.failed and hasattr(getattr(item, "cls", None), "sagaproof_machine"):
+            self._word_failure(item, report, error, part)
+        self._redact(report, campaign, error)
+
+    def _word_failure(
+        self, item: pytest.Item, report: pytest.TestReport, error: BaseException, part: ScenarioPart | None
+    ) -> None:
         if part is not None and part.findings and not part.exit_code and are_problems(error):
             report.outcome, report.longrepr = "passed", None  # the baseline accepts them all
         elif self._config.option.verbose < 2:
@@ -532,6 +555,11 @@ class FaultFreeWorld:
         lines = [f"broken invariant: {text}" for text in dict.fromkeys(self._mounts.broken_invariants())]
         if lines:
             pytest.fail("\n".join(lines), pytrace=False)
+
+
+def _as_text(output: str) -> str:
+    """Drop the colours of captured output, and escape its other control characters."""
+    return printable(re.sub(r"\x1b\[[\d;]*m|\r(?=\n)", "", output).expandtabs())
 
 
 @contextmanager

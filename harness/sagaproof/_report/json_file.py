@@ -7,6 +7,7 @@ from typing import Any, Final
 from pydantic import ValidationError
 
 from sagaproof._input import parse_json
+from sagaproof._printable import printable_json
 from sagaproof._report.migration import OLDER_SCHEMAS, migrated
 from sagaproof._report.schema import SCHEMA, Report
 from sagaproof._validation import first_error
@@ -21,7 +22,8 @@ _NOT_A_REPORT_ADVICE: Final = "Pass the report.json that a run has written, or i
 
 def as_json(report: Report) -> str:
     """Serialize a report with one field per line, so that reports can be diffed."""
-    return json.dumps(report.model_dump(mode="json", by_alias=True), indent=1, ensure_ascii=False) + "\n"
+    text = json.dumps(report.model_dump(mode="json", by_alias=True), indent=1, ensure_ascii=False)
+    return printable_json(text) + "\n"
 
 
 def json_schema() -> dict[str, Any]:

@@ -1,14 +1,16 @@
-"""Remove credentials from campaign results, and cut long values, before any report is rendered.
+"""Remove credentials and personal details from campaign results, and cut long values, for a report.
 
 Histories are redacted before formatting, which truncates values and drops their names. The finished texts are
 redacted too, because checks and errors quote values.
 """
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
+from itertools import repeat
 from typing import Any, Final, Self
 
 from sagaproof._checks.fate.derive import share_fates
+from sagaproof._model.effect import Change
 from sagaproof._model.event import Applied, Called, Shift
 from sagaproof._model.field_paths import read_path
 from sagaproof._model.finding import Finding
@@ -20,12 +22,18 @@ from sagaproof._report.cutting import cut, cut_text
 from sagaproof._report.formatting import to_json_value
 from sagaproof._search.campaign import Campaign
 from sagaproof._validation import Model
+from sagaproof._wire.endpoints import REF
+from sagaproof._wire.normalize import Masked
+from sagaproof._wire.personal_details import details_in, is_detail, named_values, names_an_id, without_values
 from sagaproof._wire.url_credentials import redact_urls, url_credentials
 from sagaproof.saga.redaction import REDACTED, is_secret, redact_data, redact_text, secrets_in
 
 _DEPTH_MAX: Final = 24
 _PROSE_MAX: Final = 20_000
 """The length of a finished text, which may be a traceback."""
+
+_SEARCHED_MIN: Final = 4
+"""A shorter value is hidden only in its place, since it would match statuses and counts."""
 
 _LABELS: Final = ("name", "key")
 _USER_DATA: Final = frozenset(
@@ -72,32 +80,58 @@ class Redactor:
 
     def __init__(self, names: Collection[str], histories: Iterable[History] = (), subject: str = "") -> None:
         self._names = tuple(names)
-        self._subject = subject if redact_text(subject, self._names) != subject else ""
         self._texts: dict[str, str] = {}
         self._copies: dict[History, History] = {}
         self._cuts: dict[int, tuple[Any, Any]] = {}
         self._shown_names: dict[str, str] = {}
+        self._ids: set[str] = set()
+        self._positional: set[str] = set()
         values: set[str] = set()
         guessed: set[str] = set()
         public = {subject}
         refs: set[str | None] = set()
-        data: dict[int, Any] = {}  # by identity, because the events of a call share its arguments
+        data: dict[int, tuple[str, Any]] = {}  # by identity, because the events of a call share its arguments
         for history in histories:
             public.update(operation.shown_name or full for full, operation in history.operations.items())
             self._shown_names |= shown_names(history.operations)
             for event in (*history.events, *history.logs):
-                data.update((id(value), value) for value in _data_of(event))
+                for name, value in _data_of(event):
+                    if name or id(value) not in data:
+                        data[id(value)] = (name, value)
             for called in history.of(Called):
-                found = (read_path(called.args, path) for path in called.credentials)
-                guessed.update(str(value) for value in found if value is not None)
+                for path in called.credentials:
+                    if (found := read_path(called.args, path)) is not None:
+                        (self._positional if path.startswith("args.") else guessed).add(str(found))
             refs.update(applied.effect.ref for applied in history.of(Applied))
-        for value in data.values():
+        for _, value in data.values():
             shown = to_json_value(self._cut(value))
             values |= secrets_in(shown, self._names)
             guessed |= self._unnamed_secrets(shown)
         # The id of an object that the run has created is no credential, however random it looks in a path.
-        values |= guessed - refs
-        self._values = [value for value in values if not any(value in name for name in public)]
+        values |= guessed - refs | self._positional
+        values |= self._details_of(data.values())
+        known = {value for value in values if len(value) >= _SEARCHED_MIN and value not in REDACTED}
+        self._numbers = {value for value in known if any(map(str.isdigit, value))}
+        self._values = [one for one in known if not (one.isdigit() or any(one in name for name in public))]
+        self._subject = subject if self.details(redact_text(subject, self._names)) != subject else ""
+
+    def _details_of(self, data: Iterable[tuple[str, Any]]) -> set[str]:
+        """Collect the personal details and the masked credentials in named values, and note their ids."""
+        named: set[str] = set()
+        guessed: set[str] = set()
+        for place, value in data:
+            for name, leaf in named_values(self._cut(value), place):
+                text = str(to_json_value(leaf)).strip("'\"")  # the state of `state=` has reprs
+                if isinstance(leaf, Masked):
+                    named.update(str(inner) for _, inner in named_values(leaf.original))
+                elif is_detail(name, leaf):
+                    named.add(text)
+                elif names_an_id(name) and not name.endswith(REF) and not details_in(f"{name} {text}"):
+                    self._ids.add(text)
+                else:
+                    guessed |= details_in(f"{name} {text}")
+        # A word, as in `{"otp": "failed"}`, is hidden only in its field.
+        return {one for one in named if not (one.isalpha() and one.islower())} | guessed - self._ids
 
     def _unnamed_secrets(self, value: Any) -> set[str]:
         """Collect the credentials in the labelled records and the URLs of a JSON value."""
@@ -141,32 +175,54 @@ class Redactor:
         """Redact free text."""
         if text not in self._texts:
             parts = text.split(self._subject) if self._subject else [text]
-            parts = [redact_text(self._renamed(part), self._names, self._values) for part in parts]
+            parts = [
+                redact_text(self.details(self._renamed(part)), self._names, self._values) for part in parts
+            ]
             self._texts[text] = self._subject.join(map(redact_urls, parts))
         return self._texts[text]
+
+    def details(self, text: str) -> str:
+        """Redact only the personal details and the known numbers in a text."""
+        return without_values(text, details_in(text) - self._ids | self._numbers)
 
     def _renamed(self, text: str) -> str:
         return with_shown_names(text, self._shown_names)
 
     def data(self, value: Any, depth: int = _DEPTH_MAX) -> Any:
         """Redact arguments or rows. What has no credential in it is returned unchanged."""
-        if not depth or value is None or isinstance(value, int | float):
+        if not depth or value is None or isinstance(value, bool | float):
             return value
         if isinstance(value, Mapping):
             fields = {name: self._field(name, inner, depth) for name, inner in value.items()}
             fields.update((name, _Hidden(REDACTED, value[name])) for name in self._labelled(value))
-            return value if all(fields[name] is inner for name, inner in value.items()) else fields
+            keys = list(map(self._key, value))
+            if all(
+                key is name and fields[name] is value[name] for key, name in zip(keys, value, strict=True)
+            ):
+                return value
+            return dict(zip(keys, fields.values(), strict=True))
         if isinstance(value, list | tuple):
-            items = [self.data(inner, depth - 1) for inner in value]
+            items = [self._item(inner, depth) for inner in value]
             if len(items) == 2 and isinstance(value[0], str):  # as in a list of headers
                 items[1] = self._field(value[0], value[1], depth, items[1])
             return value if all(new is old for new, old in zip(items, value, strict=True)) else items
         shown = value if isinstance(value, str) else str(to_json_value(value))
         return value if self.text(shown) == shown else _Hidden(self.text(shown), value)
 
+    def _key(self, key: Any) -> Any:
+        if isinstance(key, str | int) and (shown := self.details(str(key))) != str(key):
+            return _Hidden(shown, key)
+        return key
+
+    def _item(self, value: Any, depth: int) -> Any:
+        if isinstance(value, str | int) and str(value) in self._positional:
+            return _Hidden(REDACTED, value)
+        return self.data(value, depth - 1)
+
     def _field(self, name: object, value: Any, depth: int, redacted: Any = None) -> Any:
         sample = value if value is None or isinstance(value, str | int) else 0
-        if redact_data({name: sample}, self._names)[name] == REDACTED != sample:
+        is_personal = redacted is None and isinstance(name, str) and is_detail(name, value)
+        if is_personal or redact_data({name: sample}, self._names)[name] == REDACTED != sample:
             return _Hidden(REDACTED, value)
         return self.data(value, depth - 1) if redacted is None else redacted
 
@@ -232,10 +288,16 @@ class Redactor:
         return self.text(cut_text(value, _PROSE_MAX)) if isinstance(value, str) else value
 
 
-def _data_of(event: Any) -> list[Any]:
+def _data_of(event: Any) -> Iterator[tuple[str, Any]]:
+    """Yield the user's data in an event, each with the name of its operation, table or path, if any."""
     if not isinstance(event, tuple):
-        return []
-    if not hasattr(event, "_fields"):
-        return [data for inner in event for data in _data_of(inner)]
-    fields = zip(event._fields, event, strict=True)
-    return [data for name, value in fields for data in ([value] if name in _USER_DATA else _data_of(value))]
+        return
+    for name, value in zip(getattr(event, "_fields", repeat("")), event, strict=False):
+        if name not in _USER_DATA:
+            yield from _data_of(value)
+        elif isinstance(event, Called) and name == "args":
+            yield event.point.operation, value
+        elif isinstance(event, Change | Shift) and name not in {"key", "path"}:
+            yield event[0], value
+        else:
+            yield "", value

@@ -14,6 +14,7 @@ from sagaproof._wire.aws import AwsOperation, aws_operation
 from sagaproof._wire.declarations import ObservedService, Route, Write
 from sagaproof._wire.messages import Response, header
 from sagaproof._wire.normalize import is_mock, leaves, plain, prints_itself
+from sagaproof._wire.personal_details import details_in
 from sagaproof._wire.request_terms import LIKE_AN_ID, Terms
 from sagaproof._wire.url_credentials import path_tokens
 from sagaproof._words import adds_amount, is_id_of_result
@@ -122,7 +123,8 @@ def _endpoint(
         traits=_traits(server),
         key_lifetime_s=LIFETIME_S,
     )
-    if route.method and (shown_name := redacted_name(name, path_tokens(route.path))) != name:
+    hidden = [*path_tokens(route.path), *details_in(route.path)]
+    if route.method and (shown_name := redacted_name(name, hidden)) != name:
         operation = replace(operation, shown_name=shown_name)
     is_upsert = write is not None and _is_upsert(write, aws)
     if aws.batch is not None and key is None:  # with a key, a retry gets the stored response

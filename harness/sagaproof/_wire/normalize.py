@@ -27,6 +27,18 @@ _TIMESTAMP: Final = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-
 _EPOCH_MIN: Final = 1e9
 
 
+class Masked(str):  # noqa: SLOT000  # a subclass of str cannot have slots of its own
+    """The mask of a credential. It keeps the `original`, so that reports can hide quotes of that too."""
+
+    original: object = None
+
+
+def _masked(original: object) -> Masked:
+    mask = Masked(REDACTED)
+    mask.original = original
+    return mask
+
+
 class Normalizer:
     """Masks the fields that differ between fault-free runs, and numbers the references and keys that do.
 
@@ -129,7 +141,7 @@ class Normalizer:
             return VARIES
         if isinstance(value, dict):
             return {
-                name: REDACTED if is_secret(name) else self._normal(inner, (*path, name), shortest)
+                name: _masked(inner) if is_secret(name) else self._normal(inner, (*path, name), shortest)
                 for name, inner in value.items()
             }
         if isinstance(value, list):

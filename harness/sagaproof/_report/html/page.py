@@ -12,7 +12,7 @@ lazy from jinja2 import Environment, PackageLoader, StrictUndefined
 from sagaproof._checks.mistakes import SEVERITIES
 from sagaproof._report.check_docs import effect_of, explain_command
 from sagaproof._report.failure_table import HEADINGS, cells_of, leftovers_text
-from sagaproof._report.formatting import group_by_message, plural
+from sagaproof._report.formatting import group_by_message, plural, printable
 from sagaproof._report.html.check_table import check_table
 from sagaproof._report.html.coverage import coverage
 from sagaproof._report.html.effect_text import plain_effect
@@ -48,7 +48,7 @@ def as_html(report: Report) -> str:
     facets |= {one.anchor: _facets(one, causes[one.anchor], [one]) for one in every}
     script = _script()
     template = _environment().get_template("report.html.jinja")
-    return template.render(
+    page = template.render(
         report=report,
         views=views,
         sums=overview(report),
@@ -66,6 +66,7 @@ def as_html(report: Report) -> str:
         leftovers=leftovers_text(row for one in report.scenarios for row in one.failures),
         open_max=_OPEN_MAX,
     )
+    return printable(page.replace("\u2028", "&#x2028;").replace("\u2029", "&#x2029;"))  # harmless in a page
 
 
 @cache

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 from xml.etree import ElementTree as ET
 
+from sagaproof._printable import printable
 from sagaproof._report.findings import is_new, unmet_expectations
 from sagaproof._report.problems import new_problems
 from sagaproof._report.schema import CheckPart, FindingPart, ProblemPart, Report, ScenarioPart
@@ -131,4 +132,4 @@ def _with_counts(suite: ET.Element) -> ET.Element:
 
 
 def _xml_safe(text: str) -> str:
-    return _ILLEGAL.sub(lambda match: f"\\u{ord(match[0]):04x}", text)
+    return printable(_ILLEGAL.sub(lambda match: f"\\u{ord(match[0]):04x}", text))

@@ -8,7 +8,7 @@ from typing import Final
 from sagaproof._checks.mistakes import SEVERITIES
 from sagaproof._report.failure_table import HEADINGS, cells_of, leftovers_text
 from sagaproof._report.findings import unmet_expectations
-from sagaproof._report.formatting import plural
+from sagaproof._report.formatting import one_line, plural, printable
 from sagaproof._report.problems import new_problems, problems_of
 from sagaproof._report.schema import ProblemPart, Report, ScenarioPart
 from sagaproof._report.text.card import place_of
@@ -142,7 +142,7 @@ def _block(problem: ProblemPart, scenario: ScenarioPart) -> Iterator[str]:
 
 def _code_block(language: str, text: str) -> str:
     fence = _fence(text).ljust(3, "`")
-    return f"\n{fence}{language}\n{text}\n{fence}"
+    return f"\n{fence}{language}\n{printable(text)}\n{fence}"
 
 
 def _fence(text: str) -> str:
@@ -152,7 +152,7 @@ def _fence(text: str) -> str:
 
 def _code(text: str) -> str:
     """Format as inline code that is also safe in a table cell."""
-    plain = " ".join(text.split()).replace("|", "\\|")
+    plain = one_line(text).replace("|", "\\|")
     fence = _fence(plain)
     room = " " if plain.startswith("`") or plain.endswith("`") else ""
     return f"{fence}{room}{plain}{room}{fence}"
@@ -160,5 +160,5 @@ def _code(text: str) -> str:
 
 def _escaped(text: str) -> str:
     """Put text on one line and neutralize Markdown, HTML and @-mentions."""
-    one_line = " ".join(text.split()).replace("&", "&amp;").replace("<", "&lt;")
-    return _SPECIAL.sub(r"\\\1", one_line).replace("@", "@<!-- -->")
+    line = one_line(text).replace("&", "&amp;").replace("<", "&lt;")
+    return _SPECIAL.sub(r"\\\1", line).replace("@", "@<!-- -->")
