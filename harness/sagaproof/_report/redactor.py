@@ -122,8 +122,8 @@ class Redactor:
         for place, value in data:
             for name, leaf in named_values(self._cut(value), place):
                 text = str(to_json_value(leaf)).strip("'\"")  # the state of `state=` has reprs
-                if isinstance(leaf, Masked):
-                    named.update(str(inner) for _, inner in named_values(leaf.original))
+                if isinstance(leaf, Masked) and isinstance(leaf.original, str | int):
+                    guessed.add(str(leaf.original))  # `authorization=` may be the id of a hold
                 elif is_detail(name, leaf):
                     named.add(text)
                 elif names_an_id(name) and not name.endswith(REF) and not details_in(f"{name} {text}"):

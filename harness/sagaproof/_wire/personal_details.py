@@ -28,7 +28,8 @@ _ID_NAME: Final = re.compile(
 )
 _NAME_AND_VALUE: Final = re.compile(
     rf"\b(({_DETAIL})( is| was| of| args| new| old)*:.{{4,}}|(cv[cv] ?2?|security code)( is| args)?:\d{{3}}"
-    r"|(pins|otps|ssns) \w+( is)?:\d{4,}|cards?( is| args|.* number)?:\d{12,19}|(account|acct)( is| args)?:\d{8,17}"
+    r"|(pins|otps|ssns) \w+( is)?:\d{4,}|cards?( is| args|.* number)?:\d{12,19}"
+    r"|(account|acct)( is| args)?:\d{8,17}"
     r"|(?<!error )(?<!postal )(?<!zip )(?<!product )code( is)?:\d{6})$"
 )
 
