@@ -3,6 +3,7 @@
 import asyncio
 import threading
 
+import httpx
 import pytest
 from mcp import MCPError
 from tests.messages import assert_message, raises_message
@@ -33,6 +34,12 @@ async def test_give_up_compensates_in_reverse_and_keeps_the_error(agent, runtime
     assert shop.log == ["charge 5", "charge 6", "refund 6", "refund 5"]
     cause = runtime.saga("order").ending.cause
     assert_message(cause, "out of stock", "charge (d)", "NotApplied: the card was declined")
+
+
+async def test_an_error_response_that_an_undo_returns_escalates(agent, shop):
+    shop.tools[1] = Tool(shop.charge, effect="compensable", undo=lambda _: httpx.Response(403))
+    results = await agent(shop.runtime(), [[CHARGE], [GIVE_UP]])
+    assert results["g"].startswith('ok: {"status":"escalated"')
 
 
 async def test_give_up_after_the_pivot_escalates_and_says_so(agent, shop):

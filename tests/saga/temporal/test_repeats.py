@@ -10,7 +10,9 @@ from sagaproof.saga._engine import compensation, delivery, order, outcomes, shar
 
 pytestmark = [pytest.mark.integration, pytest.mark.asyncio]
 
-PATCHES = {module.PATCH for module in (compensation, delivery, order, outcomes, unsent)} | {shared_fields.ANY_TOOLS}
+PATCHES = {module.PATCH for module in (compensation, delivery, order, outcomes, unsent)} | {
+    shared_fields.ANY_TOOLS
+}
 
 each_story = pytest.mark.parametrize("story", REPEATS + DOUBTS)
 

@@ -184,6 +184,14 @@ def test_response_of_a_real_client(world, client, script, outcome, requests_sent
         assert (play(AsyncRuntime, tool, world)[0].outcome, len(server.seen)) == (outcome, requests_sent)
 
 
+def test_a_lazy_object_is_not_asked_for_its_status(world):
+    class Resource:
+        status = property(lambda _: loads.append("status"))
+
+    loads = []
+    assert (play(Runtime, charging(Resource), world)[0].outcome, loads) == (OK, [])
+
+
 def test_the_errors_hook_gets_the_exception_of_the_client(world):
     def errors(error):
         return Verdict.DEFINITE if isinstance(error, httpx.HTTPStatusError) else None

@@ -5,7 +5,9 @@ in: set A (outcome unknown), set B, find A applied, then either value may be in 
 saga from ending cleanly and from passing its pivot, unless a `still_stands` hook shows the right state.
 """
 
+import math
 from collections.abc import Callable, Iterator
+from functools import cache
 from typing import NamedTuple
 
 from sagaproof.saga._engine.core import Core
@@ -34,25 +36,33 @@ class Doubt(NamedTuple):
 def overwrites(core: Core) -> Iterator[Doubt]:
     """Yield the pairs in which the call that was requested first may have been applied last."""
     state = core.state
-    for first, second in _pairs(state, lambda step: step.requested):
+
+    @cache
+    def last_success(call_id: str) -> int:
+        """Return when this call was last requested with success, under any id."""
+        call = (state.steps[call_id].tool, state.steps[call_id].args)
+        equal = (step for step in list(state.steps.values()) if (step.tool, step.args) == call)
+        return max((step.requested for step in equal if step.outcome is Outcome.OK), default=0)
+
+    def reach(step: StepState) -> float:
+        return math.inf if _may_still_arrive(core, step) else step.settled
+
+    for first, second in _pairs(state, lambda step: step.requested, reach):
         if second.handled or second.undo_state is UndoState.UNDONE:
             continue
-        if _is_overtaken_repeat(first, second):
-            is_doubtful, is_open = True, False
-        else:
-            is_unordered = first.settled > second.place and _may_share_a_field(state, first, second)
-            is_open = _may_still_arrive(core, first) and (
-                is_same_kind(first, second) or replaces(second, first)
-            )
-            is_doubtful = (is_unordered or is_open) and not _is_superseded(state, first, second)
-        if is_doubtful and not _succeeded_after(state, second, second.requested):
+        is_unordered = first.settled > second.place and _may_share_a_field(state, first, second)
+        is_open = _may_still_arrive(core, first) and (is_same_kind(first, second) or replaces(second, first))
+        # The value of the first call may be wanted after all, as in: set A, set B, set A.
+        is_harmful = (is_unordered or is_open) and last_success(first.call_id) < second.requested
+        is_doubtful = (is_harmful and not first.handled) or _is_overtaken_repeat(first, second)
+        if is_doubtful and last_success(second.call_id) <= second.requested:
             yield Doubt(first, second, is_open or first.is_unsettled)
 
 
 def wrong_restores(core: Core) -> Iterator[Doubt]:
     """Yield the pairs whose undos may leave a value that one of the two calls has set."""
     state = core.state
-    for first, second in _pairs(state, lambda step: step.place):
+    for first, second in _pairs(state, lambda step: step.place, lambda _: math.inf):
         if first.handled or not (first.cls.is_undone and second.cls.is_undone and state.is_unwinding):
             continue
         # The undo of the second call restores the value of the first, so it must not be applied last.
@@ -117,18 +127,27 @@ async def _not_disproved(core: Core, doubts: list[Doubt], *, should_stand: bool)
     return [one for one in doubts if one.is_open or stands.get(one.second.call_id) is not should_stand]
 
 
-def _pairs(state: SagaState, order: Callable[[StepState], int]) -> Iterator[tuple[StepState, StepState]]:
-    """Yield, each in `order`, the pairs that may have been applied and include an irregular step."""
+def _pairs(
+    state: SagaState, order: Callable[[StepState], int], reach: Callable[[StepState], float]
+) -> Iterator[tuple[StepState, StepState]]:
+    """Yield, each in `order`, the pairs that may have been applied and include an irregular step.
+
+    `reach` is the last place at which a step can interfere. It keeps the work linear in a long saga.
+    """
     irregular = state.irregular | state.unsettled
     if not irregular:
         return
-    steps = sorted(
-        (step for step in list(state.steps.values()) if step.outcome is not Outcome.FAILED), key=order
-    )
-    marked = [step for step in steps if step.call_id in irregular]
-    for at, first in enumerate(steps):
-        later = steps[at + 1 :] if first.call_id in irregular else marked
-        yield from ((first, second) for second in later if order(second) > order(first))
+    steps = [step for step in list(state.steps.values()) if step.outcome is not Outcome.FAILED]
+    earlier: list[StepState] = []
+    marked: list[StepState] = []
+    furthest = 0.0
+    for second in sorted(steps, key=order):
+        is_marked = second.call_id in irregular
+        if furthest > second.place:
+            yield from ((first, second) for first in (earlier if is_marked else marked))
+        furthest = max(furthest, reach(second))
+        earlier.append(second)
+        marked += [second] * is_marked
 
 
 def _may_share_a_field(state: SagaState, first: StepState, second: StepState) -> bool:
@@ -149,20 +168,6 @@ def _may_still_arrive(core: Core, step: StepState) -> bool:
     """Return whether a request without a key was lost. The success of its retry does not stop it."""
     tool = core.tool(step)
     return step.cls is EffectClass.CONVERGENT and step.is_unanswered and (tool is None or not tool.keyed)
-
-
-def _is_superseded(state: SagaState, first: StepState, second: StepState) -> bool:
-    """Return whether the value of the first call is wanted after all, or is a person's concern."""
-    is_equal = (first.tool, first.args) == (second.tool, second.args)
-    return bool(first.handled) or is_equal or _succeeded_after(state, first, second.requested)
-
-
-def _succeeded_after(state: SagaState, step: StepState, requested: int) -> bool:
-    return any(
-        other.requested > requested and other.outcome is Outcome.OK
-        for other in list(state.steps.values())
-        if (other.tool, other.args) == (step.tool, step.args)
-    )
 
 
 def _restores_its_response(core: Core, step: StepState) -> bool:

@@ -320,8 +320,8 @@ def _outcome(state: SagaState, body: dict[str, Any]) -> None:
         state.unsettled.pop(step.call_id, None)
         step.settled = state.number
     step.is_incomplete |= body.get("incomplete", False)
-    if body.get("unanswered") or (step.outcome is Outcome.UNKNOWN and "open" not in body):
-        step.is_unanswered = True
+    step.is_unanswered |= "unanswered" in body or (step.outcome is Outcome.UNKNOWN and "open" not in body)
+    if step.is_unanswered and (step.index < len(state.steps) - 1 or step.cls is EffectClass.CONVERGENT):
         state.irregular[step.call_id] = step
     if step.outcome is Outcome.OK:
         state.unreported[step.call_id] = step

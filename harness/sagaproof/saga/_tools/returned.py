@@ -4,6 +4,7 @@ import asyncio
 import concurrent.futures
 import threading
 from collections.abc import Coroutine
+from inspect import getattr_static
 from types import AsyncGeneratorType, GeneratorType
 from typing import Any, Final
 
@@ -35,12 +36,13 @@ def error_status(value: object) -> int | None:
 
     A redirect that was not followed counts, because the request may never have reached its handler.
     """
-    status = attribute(value, "status_code") or attribute(value, "status")
-    if not isinstance(status, int) or status < 300 or status == _NOT_MODIFIED:
-        return None
     # A model or a dataclass is data, even if it describes a response, as the log of a webhook does.
     is_data = is_a(value, "pydantic.BaseModel") or hasattr(value, "__dataclass_fields__")
-    return None if is_data or attribute(value, "headers") is None else status
+    # Other objects are not asked for a status, which a resource of boto3 would fetch from its service.
+    if is_data or getattr_static(value, "headers", None) is None:
+        return None
+    status = attribute(value, "status_code") or attribute(value, "status")
+    return status if isinstance(status, int) and status >= 300 and status != _NOT_MODIFIED else None
 
 
 def require_success(result: Any) -> Any:
