@@ -107,6 +107,24 @@ def test_fixtures_are_rebuilt_under_xdist(project):
     only_the_buggy_form_fails(project(BASIC).run("-n", "2", apart=True))
 
 
+def test_a_folder_of_the_project_that_overrides_tmp_path_is_not_deleted(project, pytester):
+    kept = pytester.mkdir("scratch") / "notes.txt"
+    kept.write_text("mine", encoding="utf-8")
+    ran = project("""
+        from pathlib import Path
+
+        @pytest.fixture
+        def tmp_path():
+            return Path("scratch")
+
+        @explore(saga=order, **FEW)
+        def test_order(mocked, tmp_path):
+            order("mug", True)
+    """).run()
+    ran.came_to(0, passed=1)
+    assert kept.read_text(encoding="utf-8") == "mine"
+
+
 def test_function_scoped_fixtures_are_fresh_in_each_run_and_wider_ones_are_shared(project):
     ran = project("""
         import logging, os, uuid

@@ -265,7 +265,9 @@ class ItemRuns:
     def _release(self) -> None:
         """Drop what a run leaves behind, so that memory and disk use stay flat."""
         copy, self._copy = self._copy, None
-        if "tmp_path" in copy.funcargs and "tmp_path" not in (self._item.funcargs or ()):
+        is_rebuilt = "tmp_path" in copy.funcargs and "tmp_path" not in (self._item.funcargs or ())
+        # A project may override the fixture with a folder of its own.
+        if is_rebuilt and _active_fixtures(copy)["tmp_path"].func.__module__ == "_pytest.tmpdir":
             shutil.rmtree(copy.funcargs["tmp_path"], ignore_errors=True)
         for definition in _active_fixtures(copy).values():
             finalizers = require(definition, "_finalizers")
