@@ -10,10 +10,14 @@ pytest loads this module in every session, so it imports only the standard libra
 single module cannot carry `py.typed`. PYTEST_DONT_REWRITE
 """
 
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Any, Final, Literal, NamedTuple, TypedDict
+
+LOADED_AT: Final = time.time()
+"""When this session began. pytest loads this module before any `conftest.py`."""
 
 # The places where an option can be set. The last three are subcommands of `sagaproof`.
 EXPLORE, PYPROJECT, PYTEST, RUN, REPLAY, REPORT = "explore", "pyproject", "pytest", "run", "replay", "report"

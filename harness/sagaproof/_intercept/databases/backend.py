@@ -93,6 +93,9 @@ class Backend(ABC):
     identity: Hashable
     """Equal for two backends of the same database. None if a forked process gets a copy of it."""
 
+    is_lasting = False
+    """Whether the database is older than the session, so that other programs may depend on it."""
+
     def __init__(self, spec: DatabaseSpec, enclosed: Any = None) -> None:
         self.spec = spec
         self.enclosed = enclosed
@@ -121,6 +124,10 @@ class Backend(ABC):
     @abstractmethod
     def close(self) -> None:
         """Restore the rows that the database had when this backend was created, and disconnect."""
+
+    @abstractmethod
+    def require_reset(self, connection: Any, parsed: Statement) -> None:
+        """Raise `UsageError` if a statement would change a lasting database for good."""
 
     def enclose(self, connection: Any) -> None:
         """Note a connection that is inside the transaction of the test."""

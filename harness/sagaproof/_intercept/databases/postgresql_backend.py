@@ -2,18 +2,28 @@
 
 Everything is in the schema `sagaproof`, which is dropped when the campaign ends. The changes of the open
 transaction are also kept in a temporary table, because reading a shared one would cause serialization
-failures.
+failures. On a lasting database only the sessions of this process are logged, and no other may write during a
+run.
 """
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from functools import cache
 from pathlib import Path
 from typing import Any, Final
 
-from sagaproof._intercept.databases.backend import Backend, TableSchema, never_committed, quoted, statement
+from _sagaproof_options import LOADED_AT
+from sagaproof._intercept.databases.backend import (
+    Backend,
+    Statement,
+    TableSchema,
+    never_committed,
+    quoted,
+    statement,
+)
 from sagaproof._intercept.databases.declaration import DatabaseSpec
+from sagaproof._intercept.databases.postgresql_guard import UNINSTALL, Guard
 from sagaproof._intercept.databases.postgresql_link import (
     Link,
     is_local,
@@ -27,7 +37,20 @@ CHANGES_SCHEMA: Final = frozenset({"create", "alter", "drop"})
 NOT_LOCKED: Final = "55P03"
 _NOT_ALLOWED: Final = "42501"
 
+_SETTINGS: Final = """
+SET lock_timeout = '2s'; SET synchronous_commit = off; SET client_min_messages = warning;
+SET sagaproof.is_own = on
+"""
+
+_END_RUN: Final = "SELECT setval('sagaproof.reset_at', (extract(epoch FROM clock_timestamp()) * 1e6)::bigint)"
+
 _SERVER: Final = "SELECT extract(epoch FROM pg_postmaster_start_time())::text || ' ' || current_database()"
+
+_OID: Final = "SELECT oid::text FROM pg_database WHERE datname = current_database()"
+_MAY_READ_FILES: Final = "SELECT has_function_privilege('pg_stat_file(text, boolean)', 'execute')::text"
+_CREATED_AT: Final = (
+    "SELECT extract(epoch FROM (pg_stat_file('base/{}/PG_VERSION', true)).modification)::text"
+)
 
 _TABLES: Final = """
 SELECT json_agg(json_build_array(oid::bigint, name, oid::regclass::text, (
@@ -62,13 +85,18 @@ SELECT (
 )
 """
 
-_OTHERS_WRITE: Final = """
-SELECT EXISTS (
-    SELECT FROM pg_locks JOIN pg_stat_activity USING (pid)
-    WHERE locktype = 'relation' AND datname = current_database() AND state LIKE 'idle in transaction%'
-        AND mode NOT IN ('AccessShareLock', 'RowShareLock')
-)::text
+_IS_DRAWN_FROM: Final = """
+SELECT EXISTS (SELECT FROM pg_locks WHERE relation = {}::regclass AND pid NOT IN (pg_backend_pid(), {}))::text
 """
+
+_WRITERS: Final = """
+SELECT json_agg(DISTINCT pid)::text FROM pg_locks JOIN pg_stat_activity USING (pid)
+WHERE locktype = 'relation' AND datname = current_database() AND state LIKE 'idle in transaction%'
+    AND mode NOT IN ('AccessShareLock', 'RowShareLock')
+"""
+
+_guards: Final[dict[tuple[Hashable, str | None], Guard | None]] = {}
+"""The lasting databases that runs have used, by identity and oid."""
 
 
 @cache
@@ -95,20 +123,25 @@ class PostgresqlBackend(Backend):
         self._schema: dict[str, TableSchema] | None = None
         self._quoted: dict[str, str] = {}
         self.names: dict[int, str] = {}
+        self._first_guard: Guard | None = None
         try:
-            self.identity = self._link.value(_SERVER)
-            self.has_triggers = enclosed is None and self._link.value(_OTHERS_WRITE) == "false"
+            self.identity, oid = self._link.value(_SERVER), self._link.value(_OID)
+            self._key = (self.identity, oid)
+            self.is_lasting = self._key in _guards or _created_at(self._link, oid) < LOADED_AT
+            if not self.is_lasting:
+                self._mark(0)
+            self._writers = json.loads(self._link.value(_WRITERS) or "[]")
+            self.has_triggers = enclosed is None and not self._writers
             if self.has_triggers:
                 self._prepare()
-                self._sequences = _sequences(self._link)
                 self._tables_at_start = self._link.value(_TABLES)
         except BaseException:
-            self._link.close()
+            self._disconnect()
             raise
 
     def _connect(self) -> Link:
         link = own_link_type(self.spec).connect(self._parameters)
-        link.run("SET lock_timeout = '2s'; SET synchronous_commit = off; SET client_min_messages = warning")
+        link.run(_SETTINGS)
         return link
 
     def _prepare(self) -> None:
@@ -123,9 +156,33 @@ class PostgresqlBackend(Backend):
                 f"the user {user} may not turn foreign keys off, which a reset needs",
                 f"Connect as a superuser, or run: GRANT SET ON PARAMETER session_replication_role TO {user}",
             ) from error
+        if self.is_lasting:
+            self._guard()
         with self._unlocked():
             _install(link)
-            link.run("DELETE FROM sagaproof.log")
+            link.run("BEGIN; SELECT sagaproof.begin_run()")
+            link.run("SELECT setval('sagaproof.reset_at', 9223372036854775807); COMMIT")
+
+    def _guard(self) -> None:
+        """A guard stays from the second run on. Its connections would stop a fixture's DROP DATABASE."""
+        if (guard := _guards.get(self._key)) is not None:
+            if guard.is_alive():
+                return
+            guard.release()
+        try:
+            guard = Guard(self._connect)
+        except self._link.errors as error:
+            if self._link.sqlstate(error) != NOT_LOCKED:
+                raise
+            raise self.spec.error(
+                "another process is running tests on this database",
+                "Give each process, and each worker of pytest-xdist, a database of its own.",
+            ) from error
+        self._first_guard, _guards[self._key] = (None, guard) if self._key in _guards else (guard, None)
+
+    def _mark(self, pid: int) -> None:
+        """Have the writes of a session logged until this run ends. 0 stands for all."""
+        self._link.run(f"SELECT pg_try_advisory_lock(1396787010, {pid})")
 
     def install_through(self, link: Link) -> None:
         """Add what is missing inside the transaction of a test, which also removes it again."""
@@ -199,47 +256,65 @@ class PostgresqlBackend(Backend):
             return False
         # Its server process is one of ours. Asking the connection itself would begin its snapshot.
         process = f"SELECT FROM pg_stat_activity WHERE pid = {link.pid:d} AND datname = current_database()"
-        return self._link.value(f"SELECT EXISTS ({process})::text") == "true"
+        if is_owned := self._link.value(f"SELECT EXISTS ({process})::text") == "true":
+            self._mark(link.pid)
+        return is_owned
 
     def is_own(self, connection: object) -> bool:
         """Return whether a connection is one that only the harness uses."""
         return connection is self._link.connection
 
+    def require_reset(self, connection: Any, parsed: Statement) -> None:
+        """Refuse a write that no trigger would log, unless it continues the transaction of a fixture."""
+        link = link_of(connection)
+        if parsed.writes and not self.has_triggers and link is not None and link.pid not in self._writers:
+            raise never_committed(self.spec, "another connection has an open transaction")
+
     def close(self) -> None:
         """Undo the logged changes, newest first, and set the sequences back."""
-        with closing(self._link) as link, self._unlocked():
-            if not self.has_triggers:
-                return
-            link.run("SET session_replication_role = replica; SELECT sagaproof.undo()")
-            if self.enclosed is not None:  # its rows stay until the test rolls back
-                return
-            for name, state in _sequences(link).items():
-                if name not in self._sequences:
-                    link.run(f"ALTER SEQUENCE {name} RESTART")
-                elif state != self._sequences[name]:
-                    _set_sequence(link, name, *self._sequences[name])
+        try:
+            if self.has_triggers:
+                with self._unlocked():
+                    self._link.run("SET session_replication_role = replica; SELECT sagaproof.undo()")
+                    if self.enclosed is None:  # or else its rows stay until the test rolls back
+                        self._link.run("SELECT sagaproof.rewind()")
+                self._link.run(_END_RUN)
+        finally:
+            self._disconnect()
+
+    def _disconnect(self) -> None:
+        with closing(self._link) as link, suppress(*link.errors):
+            link.run("SELECT pg_advisory_unlock_all()")  # closing releases them only a moment later
+        if self._first_guard is not None:
+            self._first_guard.release()
 
     def rewind_ids(self, earlier: Any) -> Any:
         """Set back each sequence whose later ids are in no row."""
         with suppress(*self._link.errors), closing(self._connect()) as link:  # a fixture may have dropped it
-            now = _sequences(link)
+            now, enclosed = _sequences(link), link_of(self.enclosed)
             for name, (last, is_called) in (earlier or {}).items():
                 if now.get(name) not in (None, [last, is_called]):
+                    is_drawn_from = _IS_DRAWN_FROM.format(_literal(name), (enclosed and enclosed.pid) or 0)
+                    if self.is_lasting and link.value(is_drawn_from) == "true":
+                        continue
                     query = link.value(_COLUMN_OF_SEQUENCE.format(_literal(name)))
                     if query is None:
                         is_unused = self.enclosed is not None
                     else:
                         is_unused = int(link.value(query) or last - 1) < last + is_called
                     if is_unused:
-                        _set_sequence(link, name, last, is_called)
+                        rewind = f"SELECT setval({_literal(name)}, {last:d}, {is_called})"
+                        link.run(f"{rewind} FROM {name} WHERE last_value = {now[name][0]:d}")
             return {**now, **(earlier or {})}
         return earlier
 
     def uninstall(self) -> None:
         """Drop the schema `sagaproof`, and with it the triggers."""
+        if (guard := _guards.pop(self._key, None)) is not None:
+            guard.release()
         # A fixture may have dropped the database, or may still hold its locks.
         with suppress(*self._link.errors), closing(self._connect()) as link:
-            link.run("DROP SCHEMA IF EXISTS sagaproof CASCADE")
+            link.run(UNINSTALL)
 
 
 def _install(link: Link) -> None:
@@ -254,5 +329,6 @@ def _sequences(link: Link) -> dict[str, list[Any]]:
     return found
 
 
-def _set_sequence(link: Link, name: str, last: int, is_called: bool) -> None:  # noqa: FBT001
-    link.run(f"SELECT setval({_literal(name)}, {last:d}, {is_called})")
+def _created_at(link: Link, oid: str | None) -> float:
+    """Return the second in which the database was created, or 0 if the user may not know."""
+    return float(link.value(_CREATED_AT.format(oid)) or 0) if link.value(_MAY_READ_FILES) == "true" else 0

@@ -4,7 +4,7 @@ import sqlite3
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import ExitStack, contextmanager
 from importlib import import_module
-from threading import current_thread
+from threading import RLock, current_thread
 from types import ModuleType
 from typing import Any, Final, NoReturn, Self
 
@@ -65,6 +65,10 @@ class Databases:
         self._seen: dict[int, tuple[Any, Watched | None]] = {}
         self._places: dict[int, tuple[Any, tuple[Database, Backend] | None]] = {}
         self._joined: dict[int, Any] = {}
+        self._has_lasting = False
+        """Whether the body of a test is running on a database that outlives it."""
+        self._refusal: SagaproofError | None = None
+        self._placing = RLock()
         self._previous: list[Backend] = []
         self._used: dict[Hashable, Backend] = {}
         self._ids: dict[Hashable, Any] = {}
@@ -104,8 +108,9 @@ class Databases:
             return
         self._django.begin_test()
         self._sessions.begin_test()
-        self._places, self._joined, self._previous = {}, {}, []
+        self._places, self._joined, self._previous, self._refusal = {}, {}, [], None
         with ExitStack() as stack:
+            stack.callback(setattr, self, "_has_lasting", False)  # noqa: FBT003
             for database in self.all:
                 database.backends = []
                 stack.callback(setattr, database, "backends", None)
@@ -122,11 +127,14 @@ class Databases:
                     raise
             finally:
                 self._test = None
+                if self._refusal is not None:  # whatever the code under test has made of it
+                    raise self._refusal
 
     def _add(self, database: Database, backend: Backend, stack: ExitStack) -> None:
         assert database.backends is not None
         stack.callback(backend.close)
         database.backends.append(backend)
+        self._has_lasting |= backend.is_lasting
         self.is_shared |= backend.identity is not None and backend.identity in self._used
         self._used[backend.identity] = backend
         self._previous.append(backend)
@@ -227,7 +235,10 @@ class Databases:
         return self._replaceable.give_up(connection)
 
     def is_active(self) -> bool:
-        """Whether statements are of interest: in a saga, or while databases are still to be found."""
+        """Whether statements are of interest: in a saga, to find databases, or to protect a lasting one."""
+        return self._is_watching_or_looking() or (self._has_lasting and self.is_in_test())
+
+    def _is_watching_or_looking(self) -> bool:
         is_looking = self._automatic is not None and self._test is not None
         return (self._is_watching or is_looking) and not is_exempt()
 
@@ -257,8 +268,10 @@ class Databases:
         self, connection: Any, make: Callable[[Any, Database, Any, Gate], Watched], sql: str = ""
     ) -> Any:
         """Return the `Watched` of a connection that is about to execute `sql`, or None to leave it alone."""
-        if self._automatic is not None and sql and self.is_active():
+        if self._automatic is not None and sql and self._is_watching_or_looking():
             self._adopt(self._automatic, connection, sql)
+        if self._has_lasting and self.is_in_test():
+            self._protect(connection, sql)
         if not self.is_watching():
             return None
         if id(connection) not in self._seen:
@@ -270,6 +283,16 @@ class Databases:
             if found.outer is None:
                 found.outer_autocommit = self._autocommit_of(connection)
         return found
+
+    def _protect(self, connection: Any, sql: str) -> None:
+        """Stop a statement that would change a lasting database for good, in a saga or outside one."""
+        place = self._place_of(connection)
+        if place is not None and place[1].is_lasting and self._autocommit_of(connection) is None:
+            try:
+                place[1].require_reset(connection, statement(sql))
+            except SagaproofError as error:
+                self._refusal = self._gate().world.error = self._refusal or error
+                raise
 
     def _adopt(self, database: Database, connection: Any, sql: str) -> None:
         """Take a database over before the first write to it. Between concurrent sagas, reads matter too."""
@@ -325,7 +348,8 @@ class Databases:
 
     def _place_of(self, connection: Any) -> tuple[Database, Backend] | None:
         if id(connection) not in self._places:
-            place = next((place for place in self._backends() if place[1].owns(connection)), None)
+            with self._placing:  # threads would share the connection of a backend
+                place = next((place for place in self._backends() if place[1].owns(connection)), None)
             self._places[id(connection)] = (connection, place)
         return self._places[id(connection)][1]
 

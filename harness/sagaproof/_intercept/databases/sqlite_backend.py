@@ -10,8 +10,9 @@ from functools import lru_cache, partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from sagaproof._intercept.databases.backend import Backend, TableSchema, caller, quoted, statement
+from sagaproof._intercept.databases.backend import Backend, Statement, TableSchema, caller, quoted, statement
 from sagaproof._intercept.databases.declaration import DatabaseSpec
+from sagaproof._intercept.databases.lifetime import is_lasting_file
 from sagaproof._sandbox.patching import native_method
 
 CHANGES_SCHEMA: Final = frozenset({"create", "alter", "drop"})
@@ -84,6 +85,7 @@ class SqliteBackend(Backend):
     """A database in a file, or in the memory of the user's connection.
 
     `shares_memory` recognizes further connections to the same memory. `version` counts changes of the schema.
+    A lasting file is never written to: a reset could not tell the rows of other programs from those of a run.
     """
 
     def __init__(
@@ -105,9 +107,10 @@ class SqliteBackend(Backend):
         self._copy: sqlite3.Connection | None = None
         self._catalogue: _Catalogue | None = None
         try:
-            if self._path is not None and enclosed is None:
+            self.is_lasting = self._path is not None and is_lasting_file(self._path)
+            if self._path is not None and enclosed is None and not self.is_lasting:
                 run(place, "PRAGMA synchronous = OFF")
-            if enclosed is None and not place.in_transaction:
+            if enclosed is None and not place.in_transaction and not self.is_lasting:
                 self._copy = sqlite3.connect(":memory:", check_same_thread=False)
                 self._transfer(place, self._copy)
             self.schema(enclosed)
@@ -203,6 +206,8 @@ class SqliteBackend(Backend):
 
         def execute(connection: sqlite3.Connection) -> list[dict[str, Any]]:
             was_in_transaction = connection.in_transaction
+            if self.is_lasting and not was_in_transaction:
+                self.require_reset(connection, statement(sql))
             cursor = _EXECUTE(sqlite3.Cursor(connection), sql, parameters)
             rows = [dict(zip((one[0] for one in cursor.description), row, strict=True)) for row in cursor]
             if connection.in_transaction and not was_in_transaction:
@@ -221,7 +226,7 @@ class SqliteBackend(Backend):
 
     def rewind_ids(self, earlier: Any) -> Any:
         """Set back the counters of AUTOINCREMENT. SQLite still skips the ids that are in use."""
-        if self.enclosed is not None:  # they are rolled back with the test
+        if self.enclosed is not None or self.is_lasting:  # no run has committed any
             return earlier
         # The database may be gone, or have no such counters.
         with suppress(sqlite3.Error):
@@ -247,6 +252,16 @@ class SqliteBackend(Backend):
     def is_own(self, connection: object) -> bool:
         """Return whether a connection is one that only the harness uses."""
         return connection is self._copy or (connection is self._connection and self._path is not None)
+
+    def require_reset(self, connection: sqlite3.Connection, parsed: Statement) -> None:
+        """Refuse a change, and a savepoint whose release would be a commit."""
+        begins = parsed.verb == "savepoint" and not connection.in_transaction
+        if parsed.writes or begins or parsed.verb in {"drop", "alter"}:
+            raise self.spec.error(
+                f"refused a write to {self._path}, which existed before the tests started",
+                "A reset could erase what other programs write to it. In a fixture, copy it to tmp_path and "
+                "point the application there. If only tests use the file, delete it in conftest.py.",
+            )
 
     def close(self) -> None:
         """Copy the original content back."""

@@ -219,7 +219,7 @@ class Connections(Protocol):
         """Whether the current run has no faults."""
 
     def is_active(self) -> bool:
-        """Whether statements are of interest: in a saga, or while databases are still to be found."""
+        """Whether statements are of interest: in a saga, to find databases, or to protect a lasting one."""
 
     def is_watching(self) -> bool:
         """Whether the calling code is part of a saga."""
