@@ -166,15 +166,18 @@ import os, sys
 from contextlib import closing
 import pytest
 from sagaproof import database, explore
+from sagaproof._intercept.databases import postgresql_backend
 
-URL, DRIVER, WHERE, SIGNAL = os.environ["STORY"].split()
+URL, DRIVER, WHERE, VISIT, SIGNAL = os.environ["STORY"].split()
+if VISIT == "1":  # the first run on a database that the session has made has no guard
+    postgresql_backend.LOADED_AT = 0
 sys.modules.update(dict.fromkeys({{"psycopg", "psycopg2", "asyncpg"}} - {{DRIVER}}))
 driver = __import__(DRIVER)
 visits = []
 
 def visit(where):
     visits.append(where)
-    if where == WHERE and visits.count(where) == 3:
+    if where == WHERE and visits.count(where) == int(VISIT):
         os.kill(os.getpid(), int(SIGNAL))
 
 @pytest.fixture(autouse=True)
@@ -198,6 +201,17 @@ async def test_order():
 """
 
 
+@pytest.fixture
+def kill(postgres_url, tmp_path, monkeypatch):
+    def kill(driver, where, visit, how):
+        (tmp_path / "test_order.py").write_text(KILLED, encoding="utf-8")
+        monkeypatch.setenv("STORY", f"{postgres_url} {driver} {where} {visit} {how:d}")
+        command = [sys.executable, "-m", "pytest", "-p", "no:asyncio"]
+        assert subprocess.run(command, cwd=tmp_path, check=False, timeout=120).returncode == -how
+
+    return kill
+
+
 @pytest.mark.parametrize(
     ("driver", "where", "how"),
     [
@@ -207,10 +221,33 @@ async def test_order():
         ("asyncpg", "saga", signal.SIGKILL),
     ],
 )
-def test_a_killed_process_leaves_nothing(postgres_url, other, tmp_path, monkeypatch, driver, where, how):
-    (tmp_path / "test_order.py").write_text(KILLED, encoding="utf-8")
-    monkeypatch.setenv("STORY", f"{postgres_url} {driver} {where} {how:d}")
-    command = [sys.executable, "-m", "pytest", "-p", "no:asyncio"]
-    assert subprocess.run(command, cwd=tmp_path, check=False, timeout=120).returncode == -how
+def test_a_killed_process_leaves_nothing(postgres_url, other, kill, driver, where, how):
+    kill(driver, where, 3, how)
     other("SET lock_timeout = '60s'; SELECT pg_advisory_lock(1396787009, 1)")  # the server has finished
     assert state(postgres_url) == UNTOUCHED
+
+
+@pytest.mark.parametrize(("sql", "left"), [("SELECT 1", UNTOUCHED), (ORDER, (8, 2, 2, 0, None))])
+def test_the_next_test_resets_an_unguarded_run_unless_a_program_has_written_since(
+    postgres_url, other, kill, sql, left
+):
+    kill("psycopg", "saga", 1, signal.SIGKILL)
+    other("SET lock_timeout = '60s'; SELECT pg_advisory_xact_lock(1396787010, 0)")  # its session has ended
+    other(sql)
+    explored(declaring(database(postgres_url), lambda: commit(postgres_url, TAKE)))
+    assert state(postgres_url) == left
+
+
+def test_the_owner_of_the_tables_need_not_be_a_superuser(postgres_url, other):
+    name = psycopg.conninfo.conninfo_to_dict(postgres_url)["dbname"]
+    other(f"""
+        CREATE ROLE {name} LOGIN;
+        GRANT SET ON PARAMETER session_replication_role TO {name};
+        GRANT CREATE ON DATABASE {name} TO {name};
+        ALTER TABLE products OWNER TO {name}; ALTER TABLE orders OWNER TO {name};
+        ALTER TABLE outbox OWNER TO {name};
+        CREATE SCHEMA closed; CREATE SEQUENCE closed.numbers;
+    """)
+    url = postgres_url.replace("tests@", f"{name}@")
+    campaign = explored(declaring(database(url), lambda: commit(url, ORDER), workers=2))
+    assert (len(campaign.baseline.commits), state(postgres_url)) == (1, UNTOUCHED)

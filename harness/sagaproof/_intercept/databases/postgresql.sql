@@ -1,7 +1,7 @@
 -- The triggers that log changed rows, and the functions that read and undo the log. See postgresql_backend.py.
 --
 -- Advisory locks:
---   (1396787009, 1)    the process that tests a lasting database
+--   (1396787009, 1)    the process that tests the database
 --   (1396787009, 2)    the statement that resets the database if that process dies; see postgresql_guard.py
 --   (1396787009, 3)    shared by the transactions that write between runs. A run waits for them.
 --   (1396787010, pid)  marks a session as one of the current run; with 0, all sessions
@@ -9,7 +9,7 @@
 CREATE SCHEMA sagaproof;
 GRANT USAGE ON SCHEMA sagaproof TO PUBLIC;
 CREATE UNLOGGED TABLE sagaproof.log (id bigserial, relation regclass, old text, new text);
-CREATE UNLOGGED TABLE sagaproof.sequences_before (name regclass, last bigint, is_called boolean);
+CREATE UNLOGGED TABLE sagaproof.sequences_before (name text, last bigint, is_called boolean);
 
 -- When the latest run was reset, in microseconds; the maximum until then. Unlike a row, it ignores snapshots.
 CREATE SEQUENCE sagaproof.reset_at;
@@ -42,7 +42,7 @@ WHERE c.relkind IN ('r', 'p') AND NOT c.relispartition
 GRANT SELECT ON sagaproof.tables TO PUBLIC;
 
 CREATE VIEW sagaproof.sequences AS
-SELECT format('%I.%I', schemaname, sequencename)::regclass AS name,
+SELECT format('%I.%I', schemaname, sequencename) AS name,
     coalesce(last_value, start_value) AS last, last_value IS NOT NULL AS is_called
 FROM pg_sequences WHERE schemaname <> 'sagaproof' AND schemaname NOT LIKE 'pg\_%';
 
@@ -148,7 +148,7 @@ BEGIN
     LOOP
         -- The open transaction of another program may have drawn a number.
         CONTINUE WHEN one.has_advanced AND EXISTS (
-            SELECT FROM pg_locks other WHERE relation = one.sequence AND pid <> pg_backend_pid()
+            SELECT FROM pg_locks other WHERE relation = one.sequence::regclass AND pid <> pg_backend_pid()
                 AND NOT EXISTS (SELECT FROM pg_locks WHERE pid = pg_backend_pid() AND classid = 1396787010
                     AND objid::int IN (0, other.pid))
         );

@@ -96,7 +96,7 @@ WHERE locktype = 'relation' AND datname = current_database() AND state LIKE 'idl
 """
 
 _guards: Final[dict[tuple[Hashable, str | None], Guard | None]] = {}
-"""The lasting databases that runs have used, by identity and oid."""
+"""The databases that the runs of this campaign have used, by identity and oid."""
 
 
 @cache
@@ -127,7 +127,7 @@ class PostgresqlBackend(Backend):
         try:
             self.identity, oid = self._link.value(_SERVER), self._link.value(_OID)
             self._key = (self.identity, oid)
-            self.is_lasting = self._key in _guards or _created_at(self._link, oid) < LOADED_AT
+            self.is_lasting = _created_at(self._link, oid) < LOADED_AT
             if not self.is_lasting:
                 self._mark(0)
             self._writers = json.loads(self._link.value(_WRITERS) or "[]")
@@ -156,8 +156,9 @@ class PostgresqlBackend(Backend):
                 f"the user {user} may not turn foreign keys off, which a reset needs",
                 f"Connect as a superuser, or run: GRANT SET ON PARAMETER session_replication_role TO {user}",
             ) from error
-        if self.is_lasting:
+        if self.is_lasting or self._key in _guards:
             self._guard()
+        _guards.setdefault(self._key, None)
         with self._unlocked():
             _install(link)
             link.run("BEGIN; SELECT sagaproof.begin_run()")
@@ -178,7 +179,10 @@ class PostgresqlBackend(Backend):
                 "another process is running tests on this database",
                 "Give each process, and each worker of pytest-xdist, a database of its own.",
             ) from error
-        self._first_guard, _guards[self._key] = (None, guard) if self._key in _guards else (guard, None)
+        if self._key in _guards:
+            _guards[self._key] = guard
+        else:
+            self._first_guard = guard
 
     def _mark(self, pid: int) -> None:
         """Have the writes of a session logged until this run ends. 0 stands for all."""

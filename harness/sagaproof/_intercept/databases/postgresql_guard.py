@@ -1,4 +1,4 @@
-"""Have the server reset a lasting PostgreSQL database if the process of the test is killed.
+"""Have the server reset a PostgreSQL database if the process of the test is killed.
 
 A statement waits there for an advisory lock that this process holds. The server does not notice that its
 client has died too, and finishes it. `postgresql.sql` lists the locks.
