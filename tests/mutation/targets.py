@@ -10,7 +10,7 @@ _CHECKS: Final = "tests/harness/checks"
 _ORDER: Final = (f"{_CHECKS}/test_reverse_order.py", f"{_CHECKS}/test_reverse_order_stories.py")
 _ENGINE: Final = "tests/saga/engine"
 _UNWINDING: Final = (
-    *(f"{_ENGINE}/test_{name}.py" for name in ("compensation", "decisions", "pivot", "undo_trail")),
+    *(f"{_ENGINE}/test_{name}.py" for name in ("compensation", "decisions", "doubts", "pivot", "undo_trail")),
     "tests/saga/journal/test_redelivery.py",
 )
 _UPDATES: Final = ("tests/harness/model/updates",)

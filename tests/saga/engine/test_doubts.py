@@ -4,6 +4,8 @@ import pytest
 from tests.messages import assert_message
 
 from sagaproof.saga import ABSENT, Call, Decision, Found, NotApplied, Retry, Runtime, Tool
+from sagaproof.saga._engine import compensation, shared_fields
+from sagaproof.saga._engine.ports import SyncPort
 
 
 class Profile:
@@ -113,12 +115,15 @@ def test_a_call_that_arrives_after_a_later_one_stops_the_pivot_and_the_ending(st
     assert (saga.finish().status, profile.tier) == ("escalated", "A")
 
 
-def test_the_refusal_and_the_case_name_the_calls(start, profile):
+def test_the_refusal_and_the_case_name_the_calls(start, profile, world):
     saga = start(lookup=profile.lookup)
     a_then_b(saga, profile, "late")
+    saga.call("charge", {"what": "fee"}, "c")
     profile.arrive()
     refusal, case = saga.call("mail").error, saga.finish().case
     assert_message("\n".join([refusal, case.cause, case.todo[-1]]), "demote (b)", "after a")
+    [note] = [record.body for record in world.read("s") if record.kind == "note"]
+    assert note["why"] == "overwritten: demote (b), charge (c)"
 
 
 @pytest.mark.parametrize(
@@ -259,3 +264,63 @@ def test_calls_that_were_made_at_once_are_independent(start, profile):
     saga.call_all([Call("promote", {"to": "A"}), Call("charge", {"what": "fee"})])
     repeat_a(saga)
     assert (saga.call("mail").ok, saga.finish().status) == (True, "completed")
+
+
+@pytest.mark.parametrize(
+    ("effect", "faults", "status"),
+    [
+        ("compensable", ["response lost"], "compensated"),
+        ("reversible", ["late", "response lost"], "escalated"),
+    ],
+)
+def test_an_undo_that_is_seen_to_have_worked_may_have_another_request_under_way(
+    start, profile, effect, faults, status
+):
+    hooks = {"undo": profile.restore_without_key, "still_stands": profile.still_stands}
+    saga = start(effect, effect, undo_retry=Retry(2, wait_s=0), **hooks)
+    saga.call("promote", {"to": "A"})
+    saga.call("demote", {"level": "B"})
+    profile.faults = list(faults)
+    assert saga.give_up().status == status
+
+
+def test_an_undo_that_is_seen_to_have_worked_after_a_crash_has_arrived(start, profile, crash):
+    def undo(step):
+        profile.restore_without_key(step)
+        if step.tool == "demote":
+            raise crash
+
+    saga = start(undo=undo, still_stands=profile.still_stands)
+    saga.call("promote", {"to": "A"})
+    saga.call("demote", {"level": "B"})
+    with pytest.raises(crash):
+        saga.give_up()
+    assert (start.runtime.resume("s").give_up().status, profile.tier) == ("compensated", "original")
+
+
+@pytest.fixture
+def replaying(monkeypatch):
+    """Behave like a workflow that 0.4.0 began."""
+    newer = {compensation.PATCH, shared_fields.ANY_TOOLS}
+    monkeypatch.setattr(SyncPort, "patched", lambda _port, change: change not in newer)
+
+
+@pytest.mark.usefixtures("replaying")
+def test_an_older_workflow_doubts_only_a_repeat_at_its_end(start, profile):
+    saga = start("reversible", "reversible", before=lambda _: profile.tier)
+    a_then_b(saga, profile, "response lost")
+    repeat_a(saga)
+    assert (saga.call("mail").ok, saga.finish().status) == (True, "escalated")
+
+
+@pytest.mark.usefixtures("replaying")
+@pytest.mark.parametrize(("statuses", "ending"), [([404], "escalated"), ([429, 404], "compensated")])
+def test_an_older_workflow_doubts_only_a_first_not_found(start, http, statuses, ending):
+    errors = map(http, statuses)
+
+    def undo(_step):
+        raise next(errors)
+
+    saga = start(undo=undo)
+    saga.call("promote", {"to": "A"})
+    assert saga.give_up().status == ending

@@ -148,8 +148,8 @@ async def _effect_remains(core: Core, tool: Tool, step: StepState) -> bool | str
 
 async def _record_attempts(core: Core, tool: Tool, step: StepState, attempts: Attempts) -> None:
     error = attempts.error
+    is_unanswered = attempts.maybe_applied and not (tool.undo_takes_key or tool.undo_by_key)
     if error is None:
-        is_unanswered = attempts.maybe_applied and not (tool.undo_takes_key or tool.undo_by_key)
         return await _record_undone(
             core, step, attempts.response, attempts.count, is_unanswered=is_unanswered
         )
@@ -160,6 +160,8 @@ async def _record_attempts(core: Core, tool: Tool, step: StepState, attempts: At
             step,
             f"the effect is gone, although the undo raised {describe_error(error)}",
             attempts.count,
+            is_unanswered=is_unanswered
+            and attempts.count > 1,  # a single request has just been seen to arrive
         )
     if isinstance(error, _EffectRemains):
         is_unknown = False  # the hook has just seen the effect
