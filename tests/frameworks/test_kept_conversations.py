@@ -42,6 +42,16 @@ def test_problem_replays_again_and_again():
             machine.replay(Script("gives up", (ToolCall("credit", {}, "c1"),), give_up_after=1))
 
 
+@pytest.mark.parametrize("plan", ["", "billing.issue_credit.1=lost"])
+@pytest.mark.parametrize("tools", [("refund",), ("credit", "refund")], ids=" ".join)
+@pytest.mark.parametrize("gives_up", [False, True])
+def test_a_kept_test_fails_if_the_model_is_no_longer_offered_its_tool(plan, tools, gives_up):
+    calls = tuple(ToolCall(name, {}, name) for name in tools)
+    script = Script("found", calls, give_up_after=len(calls) if gives_up else None)
+    with pytest.raises(AssertionError, match="no longer has the tool 'refund'"):
+        machine_with(uuid4).replay(script, plan, level="basic")
+
+
 def test_fixed_thread_id_is_explained():
     with raises_message(UsageError, "uuid4"):
         result_of(machine_with(lambda: "always"))

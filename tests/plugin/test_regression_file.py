@@ -2,7 +2,6 @@
 
 from dataclasses import replace
 from pathlib import Path
-from unittest import SkipTest
 
 import pytest
 from tests.messages import assert_message, raises_message
@@ -72,8 +71,9 @@ def test_a_plan_that_shows_nothing_is_not_kept(tmp_path: Path, capsys: pytest.Ca
     assert not file.exists()
 
 
-def test_a_plan_that_meets_nothing_any_more_is_skipped() -> None:
+def test_a_plan_that_meets_nothing_any_more_gives_way_to_single_faults(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     whole = scenario("credit-runtime").scripts[0]
-    script = replace(whole, name="short", calls=whole.calls[:1])
-    with raises_message(SkipTest, "not-injected", "mail.send.1=503"):
-        replay("credit-runtime", "mail.send.1=503", script)
+    replay("credit-runtime", "mail.send.1=503", replace(whole, name="short", calls=whole.calls[:1]))
+    assert_message(capsys.readouterr().out, "mail.send.1=503")

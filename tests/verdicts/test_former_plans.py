@@ -2,7 +2,6 @@
 
 import logging
 from contextlib import suppress
-from unittest import SkipTest
 
 import pytest
 
@@ -15,11 +14,9 @@ FIRST, SECOND = (ToolCall("set_status", {"status": "pending"}, call_id) for call
 
 
 def outcome(run, *args, **options):
-    """Return the text of a replay's failure. Its skip must not skip the test."""
+    """Return the text of a replay's failure."""
     try:
         run(*args, **options)
-    except SkipTest:
-        return "skipped"
     except AssertionError as failure:
         return "\n".join([str(failure), *getattr(failure, "__notes__", [])])
     return "passed"
@@ -84,9 +81,10 @@ def test_an_equal_parallel_update_still_gets_the_fault_of_a_retry(plan):
     assert "[agent-misinformed]" in text
 
 
-def test_a_plan_is_skipped_only_if_it_applies_in_neither_sense():
-    assert replayed(Reporting, ((FIRST, SECOND),), "{0}.1=503,{0}.1:2=503") == "passed"
-    assert replayed(Reporting, ((FIRST, SECOND),), "{0}.1=503,{0}.1:9=503") == "skipped"
+@pytest.mark.parametrize(("attempt", "is_outdated"), [(2, False), (9, True)])
+def test_a_plan_is_outdated_only_if_it_applies_in_neither_sense(attempt, is_outdated, capsys):
+    assert replayed(Reporting, ((FIRST, SECOND),), f"{{0}}.1=503,{{0}}.1:{attempt}=503") == "passed"
+    assert ("each single fault" in capsys.readouterr().out) == is_outdated
 
 
 @pytest.mark.parametrize("plan", ["{0}.2=503,{0}.2:2=503", "{0}.2=503/2", "{0}.2=503/all"])

@@ -3,6 +3,7 @@
 import sys
 import unittest
 import warnings
+from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar
@@ -10,11 +11,11 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, ClassVar, Final
-from unittest import SkipTest
 
 from hypothesis import Verbosity, settings
 
 from sagaproof._api.ineffective import check_patterns
+from sagaproof._api.kept_tests import in_place_of, names_own_calls, require_faults, require_tools
 from sagaproof._api.machine_declaration import exploration_of_machine, option_warnings, unused_attributes
 from sagaproof._api.machine_results import RESULTS, MachineResult, failure_report, regression_test
 from sagaproof._api.machine_settings import announce, machine_settings, replay_settings, show_progress
@@ -34,12 +35,14 @@ from sagaproof._machine.runner import failures_of
 from sagaproof._machine.session import SearchEnded, Session, Violation
 from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._model.event import Called, ToolReturned
+from sagaproof._model.history import History
 from sagaproof._model.notice import note
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
 from sagaproof._run.agent import MissingField
 from sagaproof._run.former_plans import explaining, former_meaning
 from sagaproof._run.unmodelled import UnusableResponse
+from sagaproof._search.retries import longer_plans
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
 from sagaproof._search.stages import stages_of
@@ -202,7 +205,7 @@ class AgentMachine(AgentRules):
         level: str | None = None,
         learned: Mapping[str, Sequence[Sequence[Any]]] | None = None,
     ) -> None:
-        """Run one script under one plan.
+        """Run one script under one plan, or under each single fault if the plan no longer fits the code.
 
         Args:
             script: The tool calls of the agent.
@@ -212,8 +215,7 @@ class AgentMachine(AgentRules):
                 tools need others, the machine learns those first.
 
         Raises:
-            AssertionError: If a check is violated. The message is the report.
-            unittest.SkipTest: If the calls that the plan names are no longer made, so that it proves nothing.
+            AssertionError: If a check is violated. The message is the report. Also if a tool is gone.
         """
         __tracebackhide__ = True
         with cls._trials(lambda how: replay_settings(how, level)) as trials:
@@ -227,8 +229,11 @@ class AgentMachine(AgentRules):
                 trial = trials.of(script, faults)
             except NotInjected as error:
                 trial, outdated = trials.of(script, EMPTY), error
-                if trial.violated or not _has_operations(faults, trial):
-                    raise
+            fault_free, systems = trial.history.twin or trial.history, trials.runner.world.state.systems
+            listed = [*cls.tools, *(call.tool for own in trials.subject.scripts for call in own.every_call())]
+            require_tools(trials.subject, listed, fault_free, fits=outdated is None)
+            if outdated is not None and not names_own_calls(faults, systems, fault_free.operations):
+                raise outdated
             _require_clean(cls, trials, trial)
             replayed = trial.history if outdated is None else None
             former = former_meaning(faults, replayed, partial(trials.runner.run, script))
@@ -236,7 +241,8 @@ class AgentMachine(AgentRules):
                 with explaining(plan, former):
                     _require_clean(cls, trials, trials.of(script, former))
             elif outdated is not None:
-                raise SkipTest(f"the plan no longer applies: {outdated}") from outdated
+                with in_place_of(plan):
+                    _require_clean_singles(cls, trials, fault_free)
 
     @classmethod
     def _discover(cls, trials: ScriptRuns) -> Vocabulary:
@@ -381,6 +387,17 @@ def _require_clean(machine: type, trials: ScriptRuns, trial: ScriptRun) -> None:
         raise kind.error(failure_report(trials, trial, kind, regression_test(machine, trials, trial, kind)))
 
 
+def _require_clean_singles(machine: type, trials: ScriptRuns, fault_free: History) -> None:
+    __tracebackhide__ = True
+    plans = deque(map(EMPTY.plus, trials.candidates.of(fault_free)))
+    require_faults(len(plans))
+    while plans:
+        trial = trials.judged(trials.run(fault_free.script, plans.popleft(), fault_free))
+        _require_clean(machine, trials, trial)
+        if not trial.history.is_aborted:
+            plans += longer_plans(trial.history, trials.settings, has_problem=False)
+
+
 def _needs_lessons(trials: ScriptRuns, script: Script, plan: Plan) -> bool:
     """Return whether a tool may fail on a response: the test has no lessons, or the code has changed."""
     try:
@@ -390,10 +407,6 @@ def _needs_lessons(trials: ScriptRuns, script: Script, plan: Plan) -> bool:
     # A tool that fails on a read never gets to its write, and an undo that does so looks like a bug.
     fault_free = trial.history.twin or trial.history
     return bool(trial.problems) or any(one.outcome != "ok" for one in fault_free.of(ToolReturned))
-
-
-def _has_operations(plan: Plan, trial: ScriptRun) -> bool:
-    return all(one.point.operation in trial.history.operations for one in plan)
 
 
 def _case(machine: type[AgentMachine]) -> type[unittest.TestCase]:

@@ -1,15 +1,16 @@
 """Run a campaign or replay a plan, for the plugin and the command line or directly from Python."""
 
-from collections.abc import Callable, Mapping
-from contextlib import closing
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
-from unittest import SkipTest
 
 from sagaproof._api.explored_test import Exploration, exploration_of
 from sagaproof._api.failure import CampaignFailed, failure_text
 from sagaproof._api.ineffective import check_patterns
+from sagaproof._api.kept_tests import in_place_of, names_own_calls, require_faults, require_tools
 from sagaproof._api.options import (
     Options,
     ProjectOptions,
@@ -34,6 +35,7 @@ from sagaproof._model.redacted_names import respelled
 from sagaproof._model.script import OPAQUE, Script
 from sagaproof._printable import printable
 from sagaproof._report.build.scenario import build_scenario
+from sagaproof._report.findings import new_findings
 from sagaproof._rest.fake import RestFake
 from sagaproof._run.former_plans import explaining, former_meaning
 from sagaproof._search.campaign import Campaign
@@ -47,7 +49,7 @@ from sagaproof._search.settings import Settings
 from sagaproof._search.subject import Subject
 from sagaproof._signatures import signature_of
 from sagaproof._world.system import System
-from sagaproof.errors import NotInjected, SagaproofError, UsageError, suggest
+from sagaproof.errors import NotInjected, PlanError, SagaproofError, UsageError, suggest
 
 
 @dataclass(frozen=True, slots=True)
@@ -202,6 +204,8 @@ def replay(
 ) -> None:
     """Run one script under one plan, as an ordinary test. `sagaproof keep` writes calls of this function.
 
+    If the code no longer makes the calls that the plan names, each single fault is tried instead.
+
     Args:
         what: A test decorated with `@explore`, a scenario, or the name of a registered scenario.
         plan: The faults, as printed with a finding. Empty means no fault.
@@ -210,14 +214,16 @@ def replay(
         **arguments: The values of the test's fixtures, other than `world`.
 
     Raises:
-        AssertionError: If a check is violated. The message is the report.
-        unittest.SkipTest: If the calls that the plan names are no longer made, so that it proves nothing.
-            A failure of the fault-free run takes precedence.
+        AssertionError: If a check is violated. The message is the report. Also if a tool is gone.
     """
     level = validate({"level": saga_level}, "the arguments of replay")
 
+    subject_anew = partial(_kept_subject, what, arguments, level)
+
     def under(faults: Plan | str) -> Campaign:
-        return _replay_once(what, str(faults), script, arguments, level)
+        with subject_anew() as (subject, settings, world):
+            scripted = replace(subject, scripts=(script,))
+            return run_campaign(scripted, settings, Selection(str(faults), script.name), world=world)
 
     def history_under(faults: Plan) -> History | None:
         tried = under(faults)
@@ -225,21 +231,48 @@ def replay(
             _require_clean(tried)  # without this run, a part of the kept test would go unchecked
         return tried.replayed
 
-    campaign = under(plan)
-    is_outdated = bool(plan) and not campaign.findings and plan_did_not_apply(campaign)
-    _require_clean(under("") if is_outdated else campaign)
-    former = former_meaning(Plan.parse(plan), campaign.replayed, history_under)
+    with subject_anew() as (subject, settings, world):
+        scripted = replace(subject, scripts=(script,))
+        campaign = run_campaign(scripted, settings, Selection(plan, script.name), world=world)
+        is_unknown = [one.subject for one in campaign.notices if one.kind == "error"] == [PlanError.slug]
+        is_outdated = bool(plan) and (
+            names_own_calls(Plan.parse(plan), world.state.systems, world.state.operations)
+            if is_unknown
+            else plan_did_not_apply(campaign)
+        )
+        if is_outdated:
+            campaign = run_campaign(scripted, settings, Selection("", script.name), world=world)
+        if campaign.baseline is not None:
+            listed = [call.tool for own in subject.scripts for call in own.every_call()]
+            require_tools(subject, listed, campaign.baseline, fits=not is_outdated)
+    _require_clean(campaign)
+    former = former_meaning(Plan.parse(plan), None if is_outdated else campaign.replayed, history_under)
     if former is not None:
         with explaining(plan, former):
             _require_clean(under(former))
     elif is_outdated:
-        raise SkipTest(f"the plan no longer applies: {campaign.errors[0]}")
+        with subject_anew() as (subject, settings, world), in_place_of(plan):
+            _require_clean_singles(
+                replace(subject, scripts=(replace(script, is_cut=False),)), settings, world
+            )
 
 
 def _require_clean(campaign: Campaign) -> None:
-    if campaign.errors or campaign.findings or campaign.incomplete:
+    if campaign.status.exit_code and (part := build_scenario(Outcome(campaign))).exit_code:
         plan = "" if campaign.replayed is None else str(campaign.replayed.plan)
-        raise CampaignFailed(failure_text(build_scenario(Outcome(campaign)), replayed=plan), campaign)
+        raise CampaignFailed(failure_text(part, replayed=plan), campaign)
+
+
+def _require_clean_singles(subject: Subject, settings: Settings, world: WorldHandle) -> None:
+    """Try each single fault. What those cannot reach is no gap, as in the replay of one plan."""
+    settings = replace(settings, faults=1, runs_max=Settings().runs_max, seconds_max=None, coverage=False)
+    campaign = explore(subject, settings, world)
+    if campaign.was_interrupted:
+        raise KeyboardInterrupt
+    part = build_scenario(Outcome(campaign))
+    if campaign.errors or new_findings(part):
+        raise CampaignFailed(failure_text(part), campaign)
+    require_faults(campaign.levels[1].run)
 
 
 def plan_did_not_apply(campaign: Campaign) -> bool:
@@ -247,21 +280,18 @@ def plan_did_not_apply(campaign: Campaign) -> bool:
     return {notice.subject for notice in campaign.notices if notice.kind == "error"} == {NotInjected.slug}
 
 
-def _replay_once(
-    what: Callable[..., object] | Scenario | str,
-    plan: str,
-    script: Script,
-    arguments: dict[str, Any],
-    level: Options,
-) -> Campaign:
-    selection = Selection(plan, script.name)
+@contextmanager
+def _kept_subject(
+    what: Callable[..., object] | Scenario | str, arguments: dict[str, Any], level: Options
+) -> Iterator[tuple[Subject, Settings, WorldHandle]]:
+    """Yield what a kept test runs, with its settings and a new world."""
     if isinstance(what, str):
         what = scenario(what)
     if isinstance(what, Scenario):
-        subject = replace(subject_of_scenario(what), scripts=(script,))
-        return run_campaign(
-            subject, override(merge_settings([level], base=what.settings), what.settings), selection
-        )
+        subject = subject_of_scenario(what)
+        settings = override(merge_settings([level], base=what.settings), what.settings)
+        yield subject, settings, WorldHandle(subject.systems)
+        return
     exploration = exploration_of(what)
     if exploration is None:
         raise UsageError(f"{what!r} is neither a test with @explore nor a scenario", advice="Give one.")
@@ -269,8 +299,7 @@ def _replay_once(
     with closing(WorldHandle(systems_of_test(exploration, options))) as world:
         runs = _direct_call(exploration, arguments, world)
         subject = subject_of_test(exploration, exploration.name, arguments, world, options, runs=runs)
-        settings = exploration.settings(below=[options], above=[level])
-        return run_campaign(replace(subject, scripts=(script,)), settings, selection, world=world)
+        yield subject, exploration.settings(below=[options], above=[level]), world
 
 
 _JOURNAL: Final = "journal.append"

@@ -498,6 +498,6 @@ def test_a_kept_plan_counts_the_models_retry_of_an_update_as_an_attempt(plan):
             self.direct.crm.set_ticket_status(ticket_id="T1", key=call_id, **args)
 
     script = Script("s", (SOLVE._replace(if_failed=(SOLVE._replace(call_id="c5"),)),))
-    # A plan that no longer applies raises SkipTest, which must not skip this test.
-    with pytest.raises(Exception, match=r"\[unknown-outcome\]"):
+    with pytest.raises(AssertionError, match=r"\[unknown-outcome\]") as failure:
         machine(Keyed).replay(script, plan.format("crm.set_ticket_status"), level="standard")
+    assert "no longer fits" not in str(getattr(failure.value, "__notes__", ""))
