@@ -93,7 +93,7 @@ def run_campaign(
             return replay_plan(subject, settings, plan, scripts[0], world, beside=beside)
         campaign = explore(
             replace(subject, scripts=scripts),
-            settings,
+            settings if selection.script is None else replace(settings, is_partial=True),
             world,
             on_progress,
             early=early,

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from pydantic import Field, ValidationError, create_model
 
@@ -14,6 +14,9 @@ from sagaproof._model.fault_table import FAULTS
 from sagaproof._search.settings import Condition, Exclusion, Settings, Shard
 from sagaproof._validation import TrimmedModel, first_error
 from sagaproof.errors import UsageError, suggest
+
+_OF_FAULTS: Final = ("faults", "statuses", "durations", "crash")
+"""The settings by which a command line selects faults, other than the level and the budget."""
 
 
 def _model(options: Iterable[Option]) -> Any:
@@ -100,8 +103,10 @@ def merge_settings(layers: Iterable[Options | ProjectOptions], *, base: Settings
 
 
 def override(settings: Settings, own: Settings) -> Settings:
-    """Record in `settings` whether a command line changed the level of the saga's `own` settings."""
-    return replace(settings, overrides_level=settings.level != own.level)
+    """Record in `settings` what a command line has changed in the saga's `own` settings."""
+    usual = replace(own, level=settings.level)
+    is_partial = any(getattr(settings, name) != getattr(usual, name) for name in _OF_FAULTS)
+    return replace(settings, overrides_level=settings.level != own.level, is_partial=is_partial)
 
 
 def merge_hosts(

@@ -47,10 +47,9 @@ class Publisher:
     def read(cls, options: Mapping[str, Any], *, gates_are_explicit: bool = True) -> Publisher:
         """Build a publisher from options, by name, and read the baseline. Raises `UsageError`."""
         baseline, write_baseline = options.get("baseline"), options.get("write_baseline")
-        source = baseline
-        if source is None and write_baseline is not None and write_baseline.exists():
-            source = write_baseline  # preserve its entries and reasons
-        known = () if source is None else tuple(read_known(source))
+        if write_baseline is not None and write_baseline.exists():
+            read_known(write_baseline, is_draft=True)  # an error at the end would cost the whole run
+        known = () if baseline is None else tuple(read_known(baseline))
         gates = Gates(options.get("fail_under"), options.get("require", ()))
         junit, markdown = options.get("junit"), options.get("markdown")
         return cls(gates, baseline, write_baseline, junit, markdown, known, gates_are_explicit)
@@ -90,8 +89,10 @@ class Publisher:
         write_atomically(texts)
         lines = [f"report: {path}" for path in texts]
         if self.write_baseline is not None:
-            before = still_needed(self.known, report, self.day)
-            source = self.baseline or (self.write_baseline if self.write_baseline.exists() else None)
+            # The files are read again, since someone may have edited them during the run.
+            files = [one for one in (self.write_baseline, self.baseline) if one is not None and one.exists()]
+            entries = dict.fromkeys(entry for file in files for entry in read_known(file, is_draft=True))
+            before, source = still_needed(entries, report, self.day), next(iter(files), None)
             new = write_known(self.write_baseline, report, before, self.day + _BASELINE_LIFETIME, source)
             reasons = "; give each a reason before it is used" if new else ""
             lines.append(f"baseline: {new} new, {len(before)} kept in {self.write_baseline}{reasons}")

@@ -37,7 +37,7 @@ from sagaproof.errors import SagaproofError, UsageError, suggest
 
 AllFlag = Annotated[bool, typer.Option("--all", help="Print every finding, like -vv.")]
 
-_OUTPUT_OPTIONS: Final = frozenset({"report", "junit", "markdown", "write_baseline"})
+_OUTPUT_OPTIONS: Final = frozenset({"report", "junit", "markdown"})
 """These are not passed to pytest: the command writes the files once, for tests and scenarios together."""
 
 

@@ -147,8 +147,9 @@ class ScriptRuns:
             raise InternalError(self._judge.errors[0].text)
         causes = self._judge.diagnose(history, verdicts.violations)
         problems: dict[Kind, tuple[str, Cause]] = {}
+        firsts = zip(verdicts.violations, causes, strict=True)
         for slug, cause in sorted(
-            zip(verdicts.violations, causes, strict=True),
+            ((slug, cause.alone) for slug, first in firsts for cause in self.settings.to_report(first)),
             key=lambda pair: impact_order(pair[1].mistake, pair[1].severity(history.operations)),
         ):
             is_known = any(known.covers(cause.symptoms) for known in self.settings.accepted)

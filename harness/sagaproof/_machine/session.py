@@ -277,7 +277,7 @@ class Session:
         known = {(cause.mistake, cause.step) for cause in self._by_cause if not accepts(cause)}
         return all(
             any((deeper, cause.step) in known for deeper in cause.unless)
-            for cause in trial.causes
+            for cause in self.trials.settings.to_report(*trial.causes)
             if cause.mistake == kind.problem
         )
 
@@ -408,7 +408,7 @@ class Session:
                 self.on_problem(cause)
             self.first.setdefault(kind, self.tables.examples)
             self.seen.setdefault(kind, trial)
-        for cause in trial.causes:
+        for cause in (one.alone for one in self.trials.settings.to_report(*trial.causes)):
             kind = Kind(str(cause.mistake))
             if cause not in self._by_cause or trial.rank(kind) < self._by_cause[cause].rank(kind):
                 self._by_cause[cause] = trial

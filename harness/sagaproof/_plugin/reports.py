@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypedDict
 
@@ -30,7 +31,8 @@ class Line(NamedTuple):
 class SessionReport:
     """Merges and publishes the reports of all explored tests and machines, including those of workers.
 
-    `is_nested` is true if the `sagaproof` command started the session; it writes the step summary itself.
+    `is_nested` is true if the `sagaproof` command started the session; it writes the step summary and
+    the baseline itself.
     """
 
     def __init__(self, publisher: Publisher, folder: Path | None) -> None:
@@ -60,7 +62,8 @@ class SessionReport:
         if self._folder is not None:
             written = write_reports(report, self._folder)
             yield from (Line(f"report: {_relative_path(path)}") for path in written)
-        yield from map(Line, self.publisher.write(report))
+        publisher = replace(self.publisher, write_baseline=None) if self.is_nested else self.publisher
+        yield from map(Line, publisher.write(report))
         yield from () if self.is_nested else map(Line, self.publisher.summarize(report))
         for gate in report.gates:
             if not gate.passed:

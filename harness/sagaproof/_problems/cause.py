@@ -122,7 +122,11 @@ class Cause(NamedTuple):
         has_amount: Whether the request of the step has a sum of money, declared or not.
         shows: The plainer statements that the same findings prove. See `identity.py`.
         costliest: The same mistake at a later step of the run, if that one does more harm. It decides the
-            title, the severity and the fix. Problems are grouped and accepted by the first step alone.
+            title, the severity and the fix.
+        further: The causes of the other steps that the same findings leave, repeat or lack. Each has to be
+            accepted too.
+        leaves: For one of those that blames another call, its step. It is accepted under that name.
+        stays: For a first cause whose own step is unharmed, the first step that is harmed.
     """
 
     mistake: str
@@ -134,11 +138,36 @@ class Cause(NamedTuple):
     has_amount: bool = False
     shows: tuple[Symptom, ...] = ()
     costliest: Cause | None = None
+    further: tuple[Cause, ...] = ()
+    leaves: str = ""
+    stays: str = ""
 
     @property
     def symptoms(self) -> tuple[Symptom, ...]:
         """All that its findings show, starting with the diagnosis."""
-        return (Symptom(self.mistake, self.operation), *self.shows)
+        return (Symptom(self.mistake, self.leaves or self.operation), *self.shows)
+
+    @property
+    def alone(self) -> Cause:
+        """This cause without the other steps, whose combinations differ from run to run."""
+        return self._replace(further=(), stays="")
+
+    @property
+    def harmed(self) -> str:
+        """The step that its findings leave, repeat or lack, or else the one that it blames."""
+        return self.stays or self.leaves or self.step
+
+    def leaving(self, step: str) -> Cause:
+        """Return this cause as that of one of the steps that it leaves."""
+        if step == self.step:
+            return self
+        shows = tuple(dict.fromkeys(Symptom(one.problem, step) for one in self.shows))
+        return self._replace(leaves=step, shows=shows, costliest=None)
+
+    def followed_by(self, *others: Cause) -> Cause:
+        """Return this cause with further ones."""
+        causes = dict.fromkeys(one.alone for cause in (self, *others) for one in (cause, *cause.further))
+        return self._replace(further=tuple(causes)[1:])
 
     def showing(self, *plainer: Cause) -> Cause:
         """Return this cause for findings that the `plainer` ones describe as well."""

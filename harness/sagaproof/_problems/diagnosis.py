@@ -3,6 +3,7 @@
 Most checks describe damage, and one mistake violates several of them. All those are attributed to the first
 cause that the detectors find. A verdict about an effect carries its fate, which `fate_problems.py` maps to a
 mistake; the detectors here cover what no single effect shows. A check of conduct shows a mistake of its own.
+The first cause is about one step, so each other step to which a check objects gets a further cause.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -21,7 +22,7 @@ from sagaproof._checks.fate.cost import costliest, names_money
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.duplicates import who_repeated
 from sagaproof._checks.fate.policy import Policy
-from sagaproof._checks.fate.record import Fate, Reason
+from sagaproof._checks.fate.record import Fate, Reason, State
 from sagaproof._checks.mistakes import Mistake, is_specific
 from sagaproof._checks.protocol import Verdict
 from sagaproof._model.claim import LOST_MESSAGE, Claim
@@ -51,7 +52,7 @@ _ALSO_ABOUT_LEFTOVERS: Final = frozenset({Mistake.ROWS_LEFT, Mistake.UNHANDLED_C
 def diagnose(history: History, violations: Mapping[str, Verdict], policy: Policy) -> tuple[Cause, ...]:
     """Return the cause of each violation of a run, in the same order."""
     diagnosis = _Diagnosis(history, violations, policy)
-    return tuple(map(diagnosis.cause_of, violations))
+    return tuple(map(diagnosis.with_further_causes, violations))
 
 
 def _was_cancelled(call: Call) -> bool:
@@ -87,6 +88,44 @@ class _Diagnosis:
             return self._cause(Mistake.WRONG_TOOL_HINT, call)._replace(unless=())
         mistake = TRAITS[slug].mistake if slug in TRAITS else None
         return self._cause(slug, call) if mistake is None else self._built_in_cause(slug, mistake, call)
+
+    def with_further_causes(self, slug: str) -> Cause:
+        """Return the cause of a violation, with that of each other step to which its check objects."""
+        first, fates = self.cause_of(slug), self._violations[slug].fates
+        steps = list(map(self._step_name, fates))
+        further = []
+        for step, fate in zip(steps, fates, strict=True):
+            if step not in {first.step, first.operation}:
+                own = self._own_cause(slug, fate, first)
+                # A cause that blames another call stands for its step, as long as it has only one.
+                if len(set(steps)) > 1 or own.symptoms[0] != first.symptoms[0]:
+                    further.append(own.leaving(step))
+        stays = steps[0] if steps and first.step not in steps else ""
+        return first._replace(stays=stays).followed_by(*further)
+
+    def _step_name(self, fate: Fate) -> str:
+        """Return the name of a step in a baseline. All commits are one operation, so they go by table."""
+        if fate.trace is not None and self._history.calls[fate.effect.call].operation.is_commit:
+            return f"{fate.trace.system}.{fate.trace.table}"
+        return fate.effect.full
+
+    def _own_cause(self, slug: str, fate: Fate, first: Cause) -> Cause:
+        """Explain one effect by itself. Only a disruption, and what loses work, explain several at once."""
+        if fate.state is State.MISSING:
+            is_unexplained = self._proven("cause") or self._applied_twice()
+            return (is_unexplained and (self._unchecked_response() or self._lost_work())) or first
+        if first == self._disruption:
+            return first
+        if fate.is_abandoned:
+            return self._abandoned(self._history.calls[fate.effect.call]).showing(
+                self._causes.left_behind(fate)
+            )
+        if TRAITS[slug].mistake in {Mistake.ROWS_LEFT, Mistake.DUPLICATE_WRITE}:
+            return self._look_up(COMMITS if TRAITS[slug].mistake is Mistake.ROWS_LEFT else DUPLICATES, fate)
+        if fate.reason is Reason.UNDO_INEFFECTIVE and self._showing(Mistake.INEFFECTIVE_COMPENSATION):
+            undo = self._cause(Mistake.INEFFECTIVE_COMPENSATION, fate.cause)._replace(step=fate.effect.full)
+            return undo.showing(self._why_left(fate), self._causes.left_behind(fate))
+        return self._why_left(fate)
 
     def _built_in_cause(self, slug: str, mistake: Mistake, call: Call | None) -> Cause:
         if TRAITS[slug].shows == "suspicion":
@@ -162,11 +201,11 @@ class _Diagnosis:
         unwanted = self._policy.refused(fates) or fates
         if not unwanted or not all(fate.is_abandoned for fate in unwanted):
             return None
-        first, worst = (
-            self._cause(Mistake.NO_ROLLBACK, call)._replace(unless=(), conduct=Conduct())
-            for call in self._first_and_costliest(unwanted)
-        )
+        first, worst = map(self._abandoned, self._first_and_costliest(unwanted))
         return first.also_at(worst).showing(self._causes.left_behind(unwanted[0]))
+
+    def _abandoned(self, call: Call) -> Cause:
+        return self._cause(Mistake.NO_ROLLBACK, call)._replace(unless=(), conduct=Conduct())
 
     def _first_and_costliest(self, fates: Sequence[Fate]) -> tuple[Call, Call]:
         calls = self._history.calls
@@ -399,7 +438,8 @@ class _Diagnosis:
             return cause
         # Requests that differ also look like a step that was given up for another, or like a missing one.
         given_up = [self._look_up(STEPS, one) for one in duplicates if one.reason is Reason.FELL_BACK]
-        return cause.showing(*given_up, *filter(None, [self._leftover() or self._false_success()]))
+        other = self._leftover() or self._false_success()
+        return cause.showing(*given_up, *([other] if other and other.step == cause.step else []))
 
     def _undeclared_fallback(self) -> Cause | None:
         """Explain a completed run that has other steps in place of those that it lacks."""

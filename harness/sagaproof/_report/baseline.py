@@ -13,10 +13,12 @@ from sagaproof._problems.identity import Accepted
 from sagaproof._report.findings import exit_code, finding_key
 from sagaproof._report.problems import (
     accepted_by_test,
+    new_problems,
     problems_of,
     reason_of_findings,
     reason_to_accept,
     symptoms_of,
+    unlisted,
 )
 from sagaproof._report.schema import FindingPart, GatePart, ProblemPart, Report, ScenarioPart
 from sagaproof._search.levels import is_at_least
@@ -50,6 +52,11 @@ class Known(NamedTuple):
         Test names can look like globs, so equality counts too.
         """
         return self.scenario is None or self.scenario == name or fnmatchcase(name, self.scenario)
+
+    def is_disproved_by(self, scenarios: Iterable[ScenarioPart]) -> bool:
+        """Return whether the entry applies to some scenarios, and a complete search of each has missed it."""
+        about = [scenario for scenario in scenarios if self.covers(scenario.name)]
+        return bool(about) and all(_is_exhaustive(one, self) and not self.is_found_in(one) for one in about)
 
     def fits(self, finding: FindingPart, name: str) -> bool:
         """Return whether the entry matches a finding of the scenario `name`."""
@@ -94,19 +101,30 @@ def apply_baseline(report: Report, baseline: Iterable[Known], today: date) -> Re
     known = list(baseline)
     scenarios = tuple(_mark_known(scenario, known, today) for scenario in report.scenarios)
     gates = (*report.gates, *_baseline_gates(known, report.scenarios, today), *_hidden_plans(scenarios))
+    gates += tuple(gate for scenario in scenarios for gate in _spread_problems(scenario, known, today))
     return report.model_copy(update={"scenarios": scenarios, "gates": gates})
 
 
 def still_needed(baseline: Iterable[Known], report: Report, today: date) -> list[Known]:
-    """Drop the entries that have expired, or match nothing although their scenarios ran to completion."""
+    """Drop the entries that have expired and still match, and those that their one scenario disproves.
+
+    A glob may also apply to tests that were not selected, or that were skipped.
+    """
     return [one for one in baseline if not _is_obsolete(one, report.scenarios, today)]
 
 
 def _is_obsolete(known: Known, scenarios: tuple[ScenarioPart, ...], today: date) -> bool:
-    about = [scenario for scenario in scenarios if known.covers(scenario.name)]
-    if any(map(known.is_found_in, about)):
+    if any(map(known.is_found_in, scenarios)):
         return known.expires < today
-    return bool(about) and all(_is_exhaustive(part, known) for part in about)
+    return known.is_disproved_by(scenario for scenario in scenarios if scenario.name == known.scenario)
+
+
+def unlisted_in(problem: ProblemPart, scenario: ScenarioPart, known: Iterable[Known]) -> dict[str, list[str]]:
+    """Return the operations that the test and the entries lack to accept a problem, by the id to list."""
+    lacking: dict[str, list[str]] = {}
+    for id_, operation in sorted(unlisted(problem, [entry for entry, _ in _entries_for(scenario, known)])):
+        lacking.setdefault(id_, []).extend(filter(None, [operation]))
+    return lacking
 
 
 def mark_accepted(scenario: ScenarioPart) -> ScenarioPart:
@@ -115,20 +133,21 @@ def mark_accepted(scenario: ScenarioPart) -> ScenarioPart:
     return _mark_known(scenario, [], date.min) if has_any else scenario
 
 
-def _reason_for(problem: ProblemPart, scenario: ScenarioPart, valid: list[Known]) -> str | None:
-    """Return why the test or the baseline accepts a problem at all its locations, or None."""
+def _entries_for(scenario: ScenarioPart, valid: Iterable[Known]) -> list[tuple[Accepted, str]]:
+    """Return the problems that the test and the baseline accept in a scenario, each with its reason."""
     entries = [
         (Accepted(entry.problem, entry.operations), entry.reason)
         for entry in valid
         if entry.problem is not None and entry.covers(scenario.name)
     ]
-    return reason_to_accept(problem, [*accepted_by_test(scenario), *entries])
+    return [*accepted_by_test(scenario), *entries]
 
 
 def _mark_known(scenario: ScenarioPart, known: list[Known], today: date) -> ScenarioPart:
     """Mark a finding whose problems are all accepted, and a problem whose findings all are."""
     valid = [one for one in known if one.expires >= today]
-    reasons = [(problem, _reason_for(problem, scenario, valid)) for problem in problems_of(scenario)]
+    entries = _entries_for(scenario, valid)
+    reasons = [(problem, reason_to_accept(problem, entries)) for problem in problems_of(scenario)]
     findings = tuple(
         _with_reason(finding, scenario.name, valid, [why for one, why in reasons if key in one.findings])
         for finding, key in zip(scenario.findings, map(finding_key, scenario.findings), strict=True)
@@ -163,12 +182,21 @@ def _baseline_gates(
 ) -> Iterator[GatePart]:
     for one in known:
         about = [scenario for scenario in scenarios if one.covers(scenario.name)]
-        found = any(map(one.is_found_in, about))
-        if found and one.expires < today:
+        if one.expires < today and any(map(one.is_found_in, about)):
             text = f"baseline: {one} expired on {one.expires} and is still found. Fix it, or extend the date"
             yield GatePart(gate="baseline", passed=False, text=text)
-        if not found and about and all(_is_exhaustive(part, one) for part in about):
+        if one.is_disproved_by(about):
             text = f"baseline: {one} is no longer found. {_stale_entry_advice(one, about)}"
+            yield GatePart(gate="baseline", passed=True, text=text)
+
+
+def _spread_problems(scenario: ScenarioPart, known: list[Known], today: date) -> Iterator[GatePart]:
+    """Say what is new about each problem that is accepted in part. The problem itself fails the run."""
+    valid = [one for one in known if one.expires >= today]
+    for problem in new_problems(scenario):
+        if (lacking := unlisted_in(problem, scenario, valid)) != unlisted_in(problem, scenario, []):
+            new = "; ".join(f"{id_} at {', '.join(at)}" if at else id_ for id_, at in lacking.items())
+            text = f"baseline: {scenario.name} also has {new}, which no entry lists"
             yield GatePart(gate="baseline", passed=True, text=text)
 
 
@@ -198,13 +226,14 @@ def _stale_entry_advice(known: Known, about: list[ScenarioPart]) -> str:
     )
     if names and name not in names and (near := get_close_matches(name, names, n=1)):
         return f"There is no such {kind} here. Did you mean {str(near[0])!r}?"
-    return "Remove the entry"
+    is_exact = any(scenario.name == known.scenario for scenario in about)
+    return "Remove the entry" if is_exact else "Remove the entry, unless a test that has not run needs it"
 
 
 def _is_exhaustive(scenario: ScenarioPart, known: Known) -> bool:
     """Return whether the absence of an entry's finding from this scenario is conclusive."""
     cut = scenario.replayed is not None or scenario.shard is not None or scenario.examples is not None
-    cut |= bool(scenario.incomplete) and not scenario.tally  # an action that an audit has not judged
+    cut |= bool(scenario.incomplete) or scenario.is_partial
     if cut or scenario.errors or not is_at_least(scenario.level, known.level or "strict"):
         return False
     has_one_fault = known.where is not None and len(_classes(known.where)) == 1

@@ -11,7 +11,7 @@ lazy import tomlkit
 lazy from tomlkit.items import AoT, Array
 
 from sagaproof._input import parse_toml, read_text, reason
-from sagaproof._report.baseline import Known
+from sagaproof._report.baseline import Known, apply_baseline, unlisted_in
 from sagaproof._report.files import write_atomically
 from sagaproof._report.formatting import one_line
 from sagaproof._report.problems import new_problems
@@ -29,7 +29,7 @@ class _Entry(TrimmedModel):
     check: str = ""
     problem: str | None = Field(None, min_length=1)
     operations: tuple[str, ...] | None = None
-    reason: str = Field(min_length=1)
+    reason: str = ""
     expires: date
     scenario: str | None = None
     plan: str | None = None
@@ -38,12 +38,15 @@ class _Entry(TrimmedModel):
     level: Literal["basic", "standard", "strict"] | None = None
 
 
-def read_known(path: Path) -> list[Known]:
-    """Return the entries of a baseline. Raises `UsageError` that names an invalid entry."""
-    return _read(path)[1]
+def read_known(path: Path, *, is_draft: bool = False) -> list[Known]:
+    """Return the entries of a baseline. Raises `UsageError` that names an invalid entry.
+
+    A draft is only read to be rewritten, and so may lack reasons.
+    """
+    return _read(path, is_draft=is_draft)[1]
 
 
-def _read(path: Path) -> tuple[str, list[Known]]:
+def _read(path: Path, *, is_draft: bool) -> tuple[str, list[Known]]:
     try:
         text = read_text(path)
         table = parse_toml(text)
@@ -63,7 +66,13 @@ def _read(path: Path) -> tuple[str, list[Known]]:
     entries = table.get("known", [])
     if not isinstance(entries, list):
         raise UsageError("known is not a list", where=str(path), advice="Entries are [[known]].")
-    return text, [_entry(values, f"entry {n} in {path}") for n, values in enumerate(entries, start=1)]
+    known = [_entry(values, f"entry {n} in {path}") for n, values in enumerate(entries, start=1)]
+    for n, entry in enumerate(known, start=1):
+        if not (entry.reason or is_draft):
+            raise UsageError(
+                "there is no reason", where=f"entry {n} in {path}", advice="Say why it is accepted."
+            )
+    return text, known
 
 
 def _entry(values: object, where: str) -> Known:
@@ -90,8 +99,6 @@ def _usage_error(first: Invalid, where: str) -> UsageError:
         return UsageError(
             f"there is no key {key!r}", where=where, advice=suggest(key, sorted(_Entry.model_fields))
         )
-    if key == "reason":
-        return UsageError("there is no reason", where=where, advice="Say why it is accepted.")
     if key == "expires":
         advice = "Give the last day on which it is accepted: expires = 2030-12-31."
         return UsageError("there is no expiry date", where=where, advice=advice)
@@ -101,15 +108,15 @@ def _usage_error(first: Invalid, where: str) -> UsageError:
 def write_known(
     path: Path, report: Report, before: Sequence[Known], expires: date, source: Path | None = None
 ) -> int:
-    """Write the entries `before`, plus one for each new problem. Return the number of new entries.
+    """Write the entries `before`, plus one for each problem at the operations that they lack.
 
-    Entries from the file `source` keep their text and comments. A new entry is invalid until someone adds a
-    reason; a comment above it describes the problem and its plan.
+    Return the number of new entries. Those from the file `source` keep their text and comments. A new entry
+    is invalid until someone adds a reason; a comment above it describes the problem and its plan.
     """
-    old, entries = ("", []) if source is None else _read(source)
+    old, entries = ("", []) if source is None else _read(source, is_draft=True)
     document = tomlkit.parse(old.replace("\r\n", "\n"))
     is_kept = [one in before for one in entries]
-    new = list(_new(report, expires))
+    new = list(_new(report, before, expires))
     added = [*((one, "") for one in before if one not in entries), *new]
     edit = _edit_inline_array if isinstance(document.get("known"), Array) else _edit_tables
     text = edit(document, is_kept, added)
@@ -156,15 +163,15 @@ def _edit_tables(document: Any, is_kept: list[bool], added: list[tuple[Known, st
     return "\n".join(texts)
 
 
-def _new(report: Report, expires: date) -> Iterator[tuple[Known, str]]:
-    for scenario in report.scenarios:
+def _new(report: Report, before: Sequence[Known], expires: date) -> Iterator[tuple[Known, str]]:
+    known = list(before)
+    for scenario in apply_baseline(report, before, date.min).scenarios:
         level = None if scenario.level == "strict" else scenario.level
         for one in new_problems(scenario):
-            operations = tuple(sorted({location.operation for location in one.locations}))
-            entry = Known(
-                "", "", expires, scenario.name, level=level, problem=one.id, operations=operations or None
-            )
-            yield entry, one_line(f"{one.plan or 'no fault'}: {one.example.says}")
+            for id_, at in unlisted_in(one, scenario, known).items():
+                entry = Known("", "", expires, scenario.name, level=level, problem=id_, operations=tuple(at))
+                known.append(entry._replace(operations=entry.operations or None))
+                yield known[-1], one_line(f"{one.plan or 'no fault'}: {one.example.says}")
 
 
 def _values(known: Known) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from sagaproof._problems.identity import Accepted
 from sagaproof._report.build.cells import COVERED
 from sagaproof._report.failure_table import outcome_key, row_lines
 from sagaproof._report.findings import finding_key
-from sagaproof._report.problems import findings_of, symptoms_of
+from sagaproof._report.problems import findings_of, symptoms_of, unlisted
 from sagaproof._report.schema import FailurePart, GridCellPart, Part, ProblemPart, Report, ScenarioPart
 from sagaproof._search.levels import is_at_least
 
@@ -110,7 +110,7 @@ class _CellKey(NamedTuple):
 def difference(old: Report, new: Report) -> Diff:
     """Compare two reports, matching scenarios by name.
 
-    Only the problems of an `AgentMachine` are compared. Its cells, findings and locations vary by chance.
+    Only the problems of an `AgentMachine` are compared. Its cells and findings vary by chance.
     """
     was, now = ({one.name: one for one in report.scenarios} for report in (old, new))
     cells, others = _cells(was.values()), _cells(now.values())
@@ -246,12 +246,19 @@ def _as_entry(problem: ProblemPart, scenario: ScenarioPart) -> Accepted:
 
 
 def _new_problems(old: ScenarioPart | None, new: ScenarioPart) -> Iterator[ProblemChange]:
-    entries = [] if old is None else [_as_entry(problem, new) for problem in old.problems]
+    entries = [] if old is None else list(_as_baseline(old))
     for problem in new.problems:
-        unknown = [some for some in symptoms_of(problem) if not any(one.covers(some) for one in entries)]
-        if unknown:
-            added = {some[0].operation for some in unknown}
-            yield _problem_change(new.name, problem, tuple(filter(added.__contains__, _operations(problem))))
+        if added := unlisted(problem, entries):
+            operations = dict.fromkeys(one.operation for one in added if one.operation)
+            yield _problem_change(new.name, problem, tuple(operations))
+
+
+def _as_baseline(scenario: ScenarioPart) -> Iterator[Accepted]:
+    """Yield an entry for all that a scenario shows. A machine that has left cells may have missed steps."""
+    is_cut = scenario.examples is not None and scenario.cells.covered < scenario.cells.coverable
+    for problem in scenario.problems:
+        yield Accepted(problem.id, None if is_cut else _operations(problem))
+        yield from (Accepted(id_, None if is_cut else (at,)) for id_, at in unlisted(problem, []))
 
 
 def _fixed_problems(

@@ -11,6 +11,7 @@ from sagaproof._report.check_docs import fix_of
 from sagaproof._report.findings import finding_key, is_new
 from sagaproof._report.formatting import listed
 from sagaproof._report.schema import (
+    CausePart,
     FindingPart,
     OccurrencePart,
     PlacePart,
@@ -41,16 +42,17 @@ def group(
         deeper = roots.get(id(one)) or _explanation(one, explaining)
         root = roots[id(one)] = roots.setdefault(id(deeper), deeper)
         by_mistake.setdefault(root.mistake, []).append(one)
-    shown = {(symptom.problem, one.step) for one in explaining for symptom in _own_symptoms(one)}
+    causes = (cause for one in explaining for cause in (one, *one.further))
+    shown = {(symptom.problem, one.step) for one in causes for symptom in _own_symptoms(one)}
     return _ranked(_problem(mistake, some, shown) for mistake, some in by_mistake.items())
 
 
-def _own_symptoms(one: OccurrencePart) -> list[Symptom]:
-    operation = "" if one.location is None else one.location.operation
+def _own_symptoms(one: CausePart) -> list[Symptom]:
+    operation = one.leaves or ("" if one.location is None else one.location.operation)
     return [Symptom(one.mistake, operation), *(Symptom(**dict(part)) for part in one.shows)]
 
 
-def _symptoms(one: OccurrencePart, problem: str, shown: Container[tuple[str, str]]) -> tuple[Symptom, ...]:
+def _symptoms(one: CausePart, problem: str, shown: Container[tuple[str, str]]) -> tuple[Symptom, ...]:
     """Return what the findings of an occurrence show, starting with the problem that they are filed under.
 
     That includes each mistake that would explain them, if another finding has `shown` it at the same step.
@@ -69,8 +71,14 @@ def _symptom_parts(groups: Iterable[tuple[Symptom, ...]]) -> tuple[tuple[Symptom
 
 
 def symptoms_of(problem: ProblemPart) -> list[tuple[Symptom, ...]]:
-    """Return the symptoms of each kind of finding of a problem."""
+    """Return the symptoms of each kind of finding of a problem, and of each further step."""
     return [tuple(Symptom(**dict(part)) for part in some) for some in problem.shows]
+
+
+def unlisted(problem: ProblemPart, entries: Sequence[Accepted]) -> list[Symptom]:
+    """Return what the entries would have to list as well to accept a problem."""
+    left = (some for some in symptoms_of(problem) if not any(entry.covers(some) for entry in entries))
+    return list(dict.fromkeys(some[0] for some in left))
 
 
 def reason_to_accept(problem: ProblemPart, entries: Sequence[tuple[Accepted, str]]) -> str | None:
@@ -128,6 +136,7 @@ def _problem(
     own = [one for one in occurrences if one.mistake == mistake]
     lead = own[0]
     locations = (at for one in (*own, *occurrences) for at in (_named(one).location, one.location))
+    further = (_symptoms(other, other.mistake, shown) for one in occurrences for other in one.further)
     return ProblemPart(
         id=mistake,
         title=_title(lead),
@@ -137,7 +146,7 @@ def _problem(
         fix=_fix(own) or fix_of(mistake),
         findings=tuple(sorted({key for one in occurrences for key in one.findings})),
         example=lead.example,
-        shows=_symptom_parts(_symptoms(one, mistake, shown) for one in occurrences),
+        shows=_symptom_parts([*(_symptoms(one, mistake, shown) for one in occurrences), *further]),
     )
 
 

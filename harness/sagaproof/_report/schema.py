@@ -430,26 +430,38 @@ class PlacePart(Part):
     location: LocationPart | None = None
 
 
-class OccurrencePart(Part):
-    """A mistake at one call, before it is grouped into a problem. `step` is the forward operation concerned.
+class CausePart(Part):
+    """A mistake at one call. `step` is the forward operation concerned.
 
     It is only a symptom if one of the mistakes in `unless` occurs at the same step. `shows` has the
     plainer statements that its findings prove. `formerly` is the redacted name of its operation in the
-    baselines of an earlier release, if that is another one. If the mistake also leaves a later step that
-    does more harm, that is `costliest`, and `severity` and `advice` are about it.
+    baselines of an earlier release, if that is another one. If it is about one of several steps that its call
+    `leaves`, a baseline has to list that step.
     """
 
     mistake: str
     step: str = ""
     unless: tuple[str, ...] = ()
-    severity: Severity
     location: LocationPart | None = None
+    shows: tuple[SymptomPart, ...] = ()
+    formerly: str = ""
+    leaves: str = ""
+
+
+class OccurrencePart(CausePart):
+    """A cause with its findings, before it is grouped into a problem.
+
+    If the mistake also leaves a later step that does more harm, that is `costliest`, and `severity` and
+    `advice` are about it. `further` has the cause of each other step that its findings leave, repeat or lack,
+    unless those are occurrences of their own.
+    """
+
+    severity: Severity
     advice: tuple[str, ...] = ()
     findings: tuple[str, ...]
     example: FindingPart
-    shows: tuple[SymptomPart, ...] = ()
-    formerly: str = ""
     costliest: PlacePart | None = None
+    further: tuple[CausePart, ...] = ()
 
 
 class WarningPart(Part):
@@ -624,7 +636,8 @@ class ScenarioPart(Part):
     in `notes`. `examples` is set for an `AgentMachine`, which runs that many generated examples and tries
     the cells of its grid, but not every plan. `notes`, `unchecked`, `incomplete`, `errors` and `gaps` are
     derived from `notices`. `failures` is the failure table, which has no effect on the status. `tools` sums
-    it up for each write tool of a machine.
+    it up for each write tool of a machine. It `is_partial` if the command line has selected one script, or
+    has changed which faults are tried.
     """
 
     name: str
@@ -661,6 +674,7 @@ class ScenarioPart(Part):
     notices: tuple[NoticePart, ...] = ()
     failures: tuple[FailurePart, ...] = ()
     tools: tuple[ToolPart, ...] = ()
+    is_partial: bool = False
 
     @property
     def level(self) -> str:

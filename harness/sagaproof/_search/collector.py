@@ -133,19 +133,26 @@ class Collector:
 
     def add_findings(self, result: RunResult, store: ResultStore, without: Container[Cause] = ()) -> None:
         """Keep the findings of a run that no subset of its plan shows, except those of some causes."""
-        for (slug, verdict), cause in zip(result.violations.items(), result.causes, strict=True):
-            # A violation that the test accepts in a smaller plan must not stand in for another mistake.
-            unrelated = partial(self._is_accepted_other, cause)
-            if cause not in without and not store.subset_violates(result.plan, slug, unrelated):
+        for (slug, verdict), first in zip(result.violations.items(), result.causes, strict=True):
+            causes = [
+                cause
+                for cause in self.campaign.settings.to_report(first)
+                if cause.alone not in without
+                and not store.subset_violates(result.plan, slug, partial(self._would_hide, cause))
+            ]
+            if causes:
                 key = FindingKey(slug, tuple(where for where, _ in result.cells), result.claim)
                 found = Finding(key, result.plan, store.script, verdict.claim, verdict.because, verdict.calls)
                 self._add_finding(found)
-                self.add_occurrence(cause, found)
+                for cause in causes:
+                    self.add_occurrence(cause, found)
 
-    def _is_accepted_other(self, cause: Cause, other: Cause) -> bool:
-        if not self.campaign.settings.accepts(other):
-            return False
-        return other.mistake != cause.mistake or not self.campaign.settings.accepts(cause)
+    def _would_hide(self, cause: Cause, smaller: Cause) -> bool:
+        """Return whether the cause of a smaller plan may be accepted while this one is not."""
+        settings, others = self.campaign.settings, (smaller, *smaller.further)
+        if settings.accepts(smaller):
+            return not settings.accepts(cause) or all(other.mistake != cause.mistake for other in others)
+        return settings.has_baseline and all(other.harmed != cause.harmed for other in others)
 
     def _add_finding(self, found: Finding) -> None:
         """Add a finding, or count another plan for a known one and keep the smaller."""
@@ -157,7 +164,8 @@ class Collector:
 
     def add_occurrence(self, cause: Cause, found: Finding) -> None:
         """Attribute a finding to a cause, and keep the better example."""
-        known = self._occurrences.setdefault(cause, Occurrence(cause, found, set()))
+        known = self._occurrences.setdefault(cause.alone, Occurrence(cause, found, set()))
+        known.cause = known.cause.followed_by(cause)
         known.findings.add(found.key)
         known.example = min(known.example, found, key=lambda one: example_order(one.plan, one.check))
 

@@ -207,7 +207,7 @@ class Judge:
         for _, part in () if is_preempted(history) else self._parts(history) or ():
             found = self._judge(part.history, self._in_scope("saga"), history).violations
             for slug, cause in zip(found, self.diagnose(part.history, found), strict=True):
-                causes.setdefault(slug, cause)  # the first part counts, as in `judge`
+                causes[slug] = causes.get(slug, cause).followed_by(cause)  # the first leads, as in `judge`
         rest = {slug: verdict for slug, verdict in violations.items() if slug not in causes}
         causes.update(zip(rest, diagnose(self.view(history), rest, self.policy), strict=True))
         return tuple(causes[slug] for slug in violations)

@@ -60,9 +60,12 @@ class Sampler:
         """Count a generated run, which met these classes of points."""
         self._sample.examples += 1
         example = self._count(f"example {self._sample.examples}", run, reached)
-        for cause in run.causes:
+        for cause in self._causes_of(example.result):
             if cause not in self._smallest or example.size < self._smallest[cause].size:
                 self._smallest[cause] = example
+
+    def _causes_of(self, result: RunResult) -> list[Cause]:
+        return [cause.alone for cause in self._worker.settings.to_report(*result.causes)]
 
     def _count(self, name: str, run: JudgedRun, reached: Iterable[PointClass]) -> _Example:
         history, (violations, passed, caveats), causes = run
@@ -101,7 +104,9 @@ class Sampler:
         for number, (run, reached, mistake) in enumerate(shrunk, start=1):
             name = f"shrunk example {number}"
             examples[name] = self._count(name, run, reached)
-            shows[name] = {cause for cause in run.causes if mistake in {None, cause.mistake}}
+            shows[name] = {
+                one for one in self._causes_of(examples[name].result) if mistake in {None, one.mistake}
+            }
         self._sample.reach = reach or Reach()
         self._sample.shrunk = tuple(examples)
         shown = {cause for causes in shows.values() for cause in causes}
@@ -115,7 +120,7 @@ class Sampler:
             store = stores[name] = ResultStore(replace(history.script, name=name))
             store.add(result)
             histories[name, result.plan] = history
-            self._collector.add_findings(result, store, without=set(result.causes) - shows[name])
+            self._collector.add_findings(result, store, without={*self._causes_of(result)} - shows[name])
             if result.plan and history.twin is not None:  # it may be the nearest passing run
                 store.add(self._fault_free_result(history.twin))
                 histories[name, EMPTY] = history.twin

@@ -175,6 +175,7 @@ class Settings(CampaignOptions):
             converted, and so is a list of replacements.
         has_baseline: Whether a baseline is read or written, so that a failing plan may be accepted.
         overrides_level: Whether `level` is not the saga's own, so that replay commands must name it.
+        is_partial: Whether a command line has selected a script, or changed which faults are tried.
         accepted: The problems at which an `AgentMachine` does not stop.
     """
 
@@ -185,6 +186,7 @@ class Settings(CampaignOptions):
     limits: Limits = field(default_factory=Limits)
     durations: tuple[str, ...] = field(default_factory=_LevelDurations)
     overrides_level: bool = False
+    is_partial: bool = False
     has_baseline: bool = False
     accepted: tuple[Accepted, ...] = ()
 
@@ -298,8 +300,17 @@ class Settings(CampaignOptions):
         return frozenset(problem for problem, _ in self.accept)
 
     def accepts(self, cause: Cause) -> bool:
-        """Return whether `accept` lists a problem that the findings of a cause show."""
-        return any(Accepted(problem).covers(cause.symptoms) for problem, _ in self.accept)
+        """Return whether `accept` lists a problem that a cause shows, and one for each further cause."""
+        is_listed = any(Accepted(problem).covers(cause.symptoms) for problem, _ in self.accept)
+        return is_listed and all(map(self.accepts, cause.further))
+
+    def to_report(self, *causes: Cause) -> list[Cause]:
+        """Return the causes to report. Further ones stand by themselves if the first may be accepted."""
+        reported: list[Cause] = []
+        for cause in causes:
+            may_hide = self.has_baseline or self.accepts(cause.alone)
+            reported += (cause._replace(further=()), *cause.further) if may_hide else (cause,)
+        return reported
 
     @property
     def profile(self) -> Profile:

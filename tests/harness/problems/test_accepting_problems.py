@@ -75,7 +75,8 @@ def test_a_written_baseline_passes_until_the_problem_spreads(tmp_path):
     assert failing(apply_baseline(report(), known, TODAY)) == []
     spread = apply_baseline(report(keyless=("issue_credit", "charge")), known, TODAY)
     assert failing(spread) == ["duplicate-write"]
-    assert not spread.gates
+    (gate,) = spread.gates
+    assert_message(gate.text, "duplicate-write", "billing.charge")
 
 
 def test_entries_for_all_its_findings_accept_a_problem():

@@ -53,23 +53,6 @@ def test_a_saga_without_a_rollback_is_critical_if_it_leaves_money(order):
     assert step in problem.example.says
 
 
-def test_the_baseline_of_a_release_that_named_the_first_step_still_applies():
-    def saga(direct):
-        STEPS[UPDATE](direct)
-        try:
-            STEPS[CREDIT](direct)
-        except Exception:
-            direct.crm.set_ticket_status(ticket_id="9104", status="open")
-            raise
-        read_ticket(direct)
-
-    report = report_of(saga)
-    assert missing_compensation(report).severity == "critical"
-    entries = {"missing-compensation": (UPDATE,), "unknown-outcome": (CREDIT,)}
-    known = [Known("", "known", date.max, problem=id_, operations=at) for id_, at in entries.items()]
-    assert (report.exit_code, apply_baseline(report, known, date.min).exit_code) == (1, 0)
-
-
 def undoing_both_only_before_the_read(direct):
     """Whenever the credit stays, the status that was set before it stays too."""
     try:
@@ -98,9 +81,9 @@ def test_the_problem_has_both_places_and_the_fix_of_the_costliest():
 
 
 @pytest.mark.parametrize(
-    ("operations", "expected"), [([UPDATE], True), ([CREDIT, UPDATE], True), ([CREDIT], False)]
+    ("operations", "expected"), [([UPDATE], False), ([CREDIT, UPDATE], True), ([CREDIT], False)]
 )
-def test_a_baseline_accepts_the_steps_by_the_first(operations, expected):
+def test_a_baseline_has_to_list_both_steps(operations, expected):
     report = report_of(undoing_both_only_before_the_read)
     assert is_known(report, "missing-compensation", *operations) == expected
 
@@ -123,7 +106,7 @@ def test_a_baseline_may_have_the_former_name_of_the_first_step(tmp_path):
 
     report = build([Outcome(attempt(test))])
     assert operations_of(missing_compensation(report)) == ["shop.create_charge", "shop.create_note"]
-    assert is_known(report, "missing-compensation", "shop.update_note")
+    assert is_known(report, "missing-compensation", "shop.update_note", "shop.create_charge")
 
 
 class Shop:

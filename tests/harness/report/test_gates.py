@@ -400,7 +400,7 @@ def test_a_rewritten_baseline_has_no_expired_entry(scenario_of: Make, finding_of
     entries = [
         known(),
         known(expires=date(2030, 1, 1)),
-        known(check="no-clobber"),
+        known(check="no-clobber", scenario="shop"),
         known(check="no-clobber", scenario="desk"),
     ]
 

@@ -4,7 +4,7 @@ from sagaproof._checks.analysis.clean_ups import is_clean_up
 from sagaproof._checks.analysis.fallbacks import fallbacks_of
 from sagaproof._checks.analysis.responses import response_text
 from sagaproof._checks.analysis.wording import call_at, effect_text, intent_text, reported
-from sagaproof._checks.base import Builtin, Mistake, Traits
+from sagaproof._checks.base import Builtin, Mistake, Traits, about
 from sagaproof._checks.fate.derive import fates_of
 from sagaproof._checks.fate.record import Fate
 from sagaproof._checks.protocol import HELD, NOT_REACHED, Facts, Verdict, violated
@@ -52,7 +52,9 @@ class CompletedIsComplete(Builtin):
             if verdict is not None:
                 return verdict
         missing = self.policy.refused(fates_of(history).missing)
-        return _lacks(history, fault_free, _most_telling(history, missing)) if missing else HELD
+        return (
+            about(missing, _lacks(history, fault_free, _most_telling(history, missing))) if missing else HELD
+        )
 
 
 def _judge_undone(history: History, *, of_its_own: bool) -> Verdict | None:

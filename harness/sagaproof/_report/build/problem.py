@@ -12,7 +12,7 @@ from sagaproof._problems.cause import Cause
 from sagaproof._report.build.finding import finding_part
 from sagaproof._report.build.step_lines import place_of_step, places_of
 from sagaproof._report.formatting import PathShortener, one_line
-from sagaproof._report.schema import LocationPart, OccurrencePart, PlacePart, SymptomPart
+from sagaproof._report.schema import CausePart, LocationPart, OccurrencePart, PlacePart, SymptomPart
 from sagaproof._search.campaign import Campaign, Occurrence
 from sagaproof._search.judge import policy_of
 
@@ -49,11 +49,24 @@ def occurrence_part(
         costliest=costliest,
         advice=(advice,) if advice else (),
         shows=tuple(SymptomPart(**symptom._asdict()) for symptom in cause.shows),
-        formerly="" if blamed is None else _former_name(blamed),
+        leaves=cause.leaves,
+        further=tuple(map(_cause_part, cause.further)),
+        formerly="" if blamed is None or cause.leaves else _former_name(blamed),
         findings=tuple(sorted(map(str, occurrence.findings))),
         example=finding_part(
             example, campaign.name, sites, level, campaign.sample, policy=policy_of(campaign.settings)
         ),
+    )
+
+
+def _cause_part(cause: Cause) -> CausePart:
+    return CausePart(
+        mistake=cause.mistake,
+        step=cause.step,
+        unless=cause.unless,
+        location=LocationPart(operation=cause.operation),
+        shows=tuple(SymptomPart(**symptom._asdict()) for symptom in cause.shows),
+        leaves=cause.leaves,
     )
 
 

@@ -113,6 +113,7 @@ def _scenario(outcome: Outcome, campaign: Campaign, *, stable: bool) -> Scenario
         failures=merge_rows(_failures(campaign, sites)),
         tools=tuple(map(_tool_part, _tools(campaign))),
         examples=None if campaign.sample is None else campaign.sample.examples,
+        is_partial=campaign.settings.is_partial,
         **notice_fields(_notices(campaign, sites), is_shard=shard is not None),
     )
 
