@@ -52,8 +52,7 @@ def test_the_first_problem_is_announced_before_the_failure_and_changes_no_result
 
 def test_an_accepted_problem_does_not_stop_the_test(example):
     project = example(BUGGY)
-    known = project.run("--saga-write-baseline=known.toml").text("known.toml")
-    (project.path / "known.toml").write_text(known.replace('reason = ""', 'reason = "OPS-7"'))
+    project.run("--saga-write-baseline=known.toml")
     project.run("--saga-fail-fast", "--saga-baseline=known.toml").came_to(passed=1)
 
 

@@ -90,15 +90,10 @@ def test_gates_without_an_explored_test_prove_nothing(example: Any) -> None:
     made.run("--saga-fail-under=1").came_to(1, passed=1).prints_line("gate not passed:")
 
 
-def test_a_baseline_is_written_needs_reasons_and_then_lets_pass(made: Any) -> None:
+def test_a_baseline_is_written_and_then_lets_pass(made: Any) -> None:
     written = made.run("--saga-write-baseline=known.toml", *WRONG)
     written.came_to(1, failed=1, deselected=1).prints_line("baseline:", "known.toml", 0, varying=r"[1-9]\d*")
-    made.run("--saga-baseline=known.toml", *WRONG).reports_error("reason", "entry 1")
 
-    file = made.path / "known.toml"
-    file.write_text(
-        file.read_text(encoding="utf-8").replace('reason = ""', 'reason = "OPS-7"'), encoding="utf-8"
-    )
     ran = made.run("--saga-baseline=known.toml", *WRONG).came_to(0, passed=1, deselected=1)
     ran.explored(tests=1, clean=0, known=1)
 

@@ -96,7 +96,7 @@ def test_an_operation_of_a_rest_fake_has_both_names(pytester, monkeypatch):
     pytester.makepyfile(test_app=EXPLORED)
     ran = pytester.runpytest_subprocess(*FORMS, "--saga-write-baseline=r/known.toml", "-v")
     assert (ran.ret, leaks(pytester, ran)) == (1, [])
-    baseline = (pytester.path / "r/known.toml").read_text().replace('reason = ""', 'reason = "known"')
+    baseline = (pytester.path / "r/known.toml").read_text()
     assert SHOWN_NAME in baseline
 
     for name in (SHOWN_NAME, REAL_NAME):

@@ -100,9 +100,7 @@ def test_shards_add_up_to_the_whole(example):
 def test_only_a_level_that_looks_for_a_finding_retires_its_baseline_entry(example):
     def write_baseline(project, *arguments):
         project.run("--saga-write-baseline=known.toml", *arguments)
-        path = project.path / "known.toml"
-        path.write_text(path.read_text().replace('reason = ""', 'reason = "later"'))
-        return path.read_text()
+        return (project.path / "known.toml").read_text()
 
     project = example(GOOD)
     text = write_baseline(project, "--saga-level=standard")
@@ -144,7 +142,7 @@ def test_an_accepted_problem_does_not_hide_one_that_needs_a_second_fault(example
     project = example({"test_order": TWO_BUGS.format(handler=logs)})
     project.run("-v", "--saga-report=out").prints_line("fix", "another", varying=r"\d+")
     known = project.run("--saga-write-baseline=known.toml").text("known.toml")
-    accepted = {"known.toml": known.replace('reason = ""', 'reason = "OPS-7"')}
+    accepted = {"known.toml": known}
     example({**accepted, "test_order": TWO_BUGS.format(handler=logs)}).run(
         "--saga-baseline=known.toml"
     ).came_to(passed=1)

@@ -227,8 +227,6 @@ def test_a_machine_names_the_lowest_level_that_fails(example):
 def test_a_baseline_that_a_machine_wrote_is_read_at_the_same_level(example):
     project = desk(example, {"level": "standard"})
     project.run("--saga-write-baseline=known.toml")
-    baseline = project.path / "known.toml"
-    baseline.write_text(baseline.read_text().replace('reason = ""', 'reason = "OPS-7"'))
     assert scenario_of(project.run("--saga-baseline=known.toml", "--saga-report=out")).level == "standard"
 
 

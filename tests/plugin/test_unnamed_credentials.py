@@ -137,7 +137,7 @@ def test_plans_and_baselines_may_have_the_real_or_the_redacted_name(pytester, ru
     places = [place["operation"] for problem in scenario["problems"] for place in problem["locations"]]
     (shown,) = {operation for operation in places if "services" in operation}
     real = "chat.post_services_T0000001_B0000001_MadeUp2kQ7x9ZtLw3Vb8Nc2H"
-    baseline = (pytester.path / "r/known.toml").read_text().replace('reason = ""', 'reason = "known"')
+    baseline = (pytester.path / "r/known.toml").read_text()
     assert shown in baseline
 
     for name in (shown, real):

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from sagaproof._report.baseline import Known, apply_baseline, still_needed
-from sagaproof._report.baseline_file import read_known, write_known
+from sagaproof._report.baseline_file import UNREVIEWED, read_known, write_known
 from sagaproof._report.files import append_summary, write_atomically
 from sagaproof._report.gates import Gates, apply_gates
 from sagaproof._report.schema import Report
@@ -48,7 +48,7 @@ class Publisher:
         """Build a publisher from options, by name, and read the baseline. Raises `UsageError`."""
         baseline, write_baseline = options.get("baseline"), options.get("write_baseline")
         if write_baseline is not None and write_baseline.exists():
-            read_known(write_baseline, is_draft=True)  # an error at the end would cost the whole run
+            read_known(write_baseline)  # an error at the end would cost the whole run
         known = () if baseline is None else tuple(read_known(baseline))
         gates = Gates(options.get("fail_under"), options.get("require", ()))
         junit, markdown = options.get("junit"), options.get("markdown")
@@ -91,10 +91,10 @@ class Publisher:
         if self.write_baseline is not None:
             # The files are read again, since someone may have edited them during the run.
             files = [one for one in (self.write_baseline, self.baseline) if one is not None and one.exists()]
-            entries = dict.fromkeys(entry for file in files for entry in read_known(file, is_draft=True))
+            entries = dict.fromkeys(entry for file in files for entry in read_known(file))
             before, source = still_needed(entries, report, self.day), next(iter(files), None)
             new = write_known(self.write_baseline, report, before, self.day + _BASELINE_LIFETIME, source)
-            reasons = "; give each a reason before it is used" if new else ""
+            reasons = f'; replace "{UNREVIEWED}" with your reasons' if new else ""
             lines.append(f"baseline: {new} new, {len(before)} kept in {self.write_baseline}{reasons}")
         return lines
 

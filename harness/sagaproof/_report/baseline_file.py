@@ -22,6 +22,7 @@ from sagaproof.errors import UsageError, suggest
 _HEAD: Final = """\
 # Known problems that do not fail the tests. Each needs a reason, and is accepted until it expires.
 """
+UNREVIEWED: Final = "not reviewed yet"
 _LAST_COMMENT: Final = re.compile(r"(?m)(^[ \t]*#.*\n)+\Z")
 
 
@@ -38,15 +39,12 @@ class _Entry(TrimmedModel):
     level: Literal["basic", "standard", "strict"] | None = None
 
 
-def read_known(path: Path, *, is_draft: bool = False) -> list[Known]:
-    """Return the entries of a baseline. Raises `UsageError` that names an invalid entry.
-
-    A draft is only read to be rewritten, and so may lack reasons.
-    """
-    return _read(path, is_draft=is_draft)[1]
+def read_known(path: Path) -> list[Known]:
+    """Return the entries of a baseline. Raises `UsageError` that names an invalid entry."""
+    return _read(path)[1]
 
 
-def _read(path: Path, *, is_draft: bool) -> tuple[str, list[Known]]:
+def _read(path: Path) -> tuple[str, list[Known]]:
     try:
         text = read_text(path)
         table = parse_toml(text)
@@ -68,7 +66,7 @@ def _read(path: Path, *, is_draft: bool) -> tuple[str, list[Known]]:
         raise UsageError("known is not a list", where=str(path), advice="Entries are [[known]].")
     known = [_entry(values, f"entry {n} in {path}") for n, values in enumerate(entries, start=1)]
     for n, entry in enumerate(known, start=1):
-        if not (entry.reason or is_draft):
+        if not entry.reason:
             raise UsageError(
                 "there is no reason", where=f"entry {n} in {path}", advice="Say why it is accepted."
             )
@@ -110,10 +108,10 @@ def write_known(
 ) -> int:
     """Write the entries `before`, plus one for each problem at the operations that they lack.
 
-    Return the number of new entries. Those from the file `source` keep their text and comments. A new entry
-    is invalid until someone adds a reason; a comment above it describes the problem and its plan.
+    Return the number of new entries. Those from the file `source` keep their text and comments. A comment
+    above a new entry describes the problem and its plan.
     """
-    old, entries = ("", []) if source is None else _read(source, is_draft=True)
+    old, entries = ("", []) if source is None else _read(source)
     document = tomlkit.parse(old.replace("\r\n", "\n"))
     is_kept = [one in before for one in entries]
     new = list(_new(report, before, expires))
@@ -169,7 +167,9 @@ def _new(report: Report, before: Sequence[Known], expires: date) -> Iterator[tup
         level = None if scenario.level == "strict" else scenario.level
         for one in new_problems(scenario):
             for id_, at in unlisted_in(one, scenario, known).items():
-                entry = Known("", "", expires, scenario.name, level=level, problem=id_, operations=tuple(at))
+                entry = Known(
+                    "", UNREVIEWED, expires, scenario.name, level=level, problem=id_, operations=tuple(at)
+                )
                 known.append(entry._replace(operations=entry.operations or None))
                 yield known[-1], one_line(f"{one.plan or 'no fault'}: {one.example.says}")
 

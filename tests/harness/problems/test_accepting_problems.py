@@ -69,7 +69,6 @@ def test_an_entry_accepts_its_problem_and_no_other():
 def test_a_written_baseline_passes_until_the_problem_spreads(tmp_path):
     path = tmp_path / "known.toml"
     assert write_known(path, report(), [], LATER) == 2
-    path.write_text(path.read_text().replace('reason = ""', 'reason = "OPS-7"'))
     known = read_known(path)
     assert (known[1].problem, known[1].operations) == ("duplicate-write", ("billing.issue_credit",))
     assert failing(apply_baseline(report(), known, TODAY)) == []

@@ -62,7 +62,7 @@ def lacking(found, known):
 
 def written(found, tmp_path):
     write_known(tmp_path / "known.toml", found, [], date.max)
-    return [one._replace(reason="known") for one in read_known(tmp_path / "known.toml", is_draft=True)]
+    return read_known(tmp_path / "known.toml")
 
 
 def rolling_back(erase, *, cancels):

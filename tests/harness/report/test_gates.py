@@ -339,23 +339,16 @@ def test_a_known_finding_is_not_held_against_what_is_expected(scenario_of: Make,
 # Its file -------------------------------------------------------------------------------------------------
 
 
-def test_a_written_baseline_is_read_back_once_it_has_reasons(
-    scenario_of: Make, finding_of: Make, tmp_path: Path
-) -> None:
+def test_a_written_baseline_is_read_back(scenario_of: Make, finding_of: Make, tmp_path: Path) -> None:
     report = Report(scenarios=(scenario_of('a "b"', findings=(finding_of(),)),))
     file = tmp_path / "known.toml"
     old = known(check="no-clobber", scenario="desk")
 
     assert write_known(file, report, [old], date(2030, 9, 13)) == 1
-    with raises_message(UsageError, "reason", "entry 2"):
-        read_known(file)
-    file.write_text(
-        file.read_text(encoding="utf-8").replace('reason = ""', 'reason = "later"'), encoding="utf-8"
-    )
 
     found = read_known(file)
     assert found[0] == old
-    assert (found[1].scenario, found[1].reason, found[1].expires) == ('a "b"', "later", date(2030, 9, 13))
+    assert (found[1].scenario, found[1].expires) == ('a "b"', date(2030, 9, 13))
     assert apply_baseline(report, found, TODAY).exit_code == 0
 
 
