@@ -112,9 +112,9 @@ def _tool_id() -> int | None:
     """Start to monitor the clients, also those that are imported later. None if no id is free."""
     monitoring = sys.monitoring
     for tool in _TOOL_IDS:
-        try:
-            monitoring.use_tool_id(tool, "sagaproof.saga")
-        except ValueError:
+        with suppress(ValueError):  # it is taken, perhaps by this function in another thread
+            monitoring.use_tool_id(tool, __name__)
+        if monitoring.get_tool(tool) != __name__:
             continue
         monitoring.register_callback(tool, _EVENTS.PY_START, _on_start)
         monitoring.register_callback(tool, _EVENTS.PY_RETURN, _on_end)
