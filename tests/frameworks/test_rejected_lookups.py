@@ -26,10 +26,11 @@ def trial_of(build, steps, plan):
         return trials.of(Script("a conversation", steps), Plan.parse(plan))
 
 
-@pytest.mark.parametrize("attempts", ["1", "all"])
-def test_the_saga_may_ask_again_after_its_repeat_and_escalate_the_unknown_order(attempts):
+@pytest.mark.parametrize(("attempts", "claim"), [("1", "compensated"), ("all", "escalated")])
+def test_the_saga_may_ask_again_after_its_repeat_and_escalate_the_unknown_order(attempts, claim):
+    """After a single rejection, the lookup before the undo shows that the credit was not applied."""
     trial = trial_of(behind_runtime, CALLS, f"billing.issue_credit.1=503/all,billing.lookup.2=422/{attempts}")
-    assert (trial.history.claim, list(trial.violated)) == ("escalated", [])
+    assert (trial.history.claim, list(trial.violated)) == (claim, [])
 
 
 @pytest.mark.parametrize("fault", ["422/all", "429-huge/all"])

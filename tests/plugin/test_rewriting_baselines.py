@@ -85,7 +85,7 @@ def test_a_further_step_gets_an_entry_and_a_reason_of_its_own_once(example: Any)
     made.run(WRITE)
     assert [(one["operations"], one["reason"]) for one in entries(made)] == [
         ([DRAFT], "OPS-7"),
-        ([CREDIT], ""),
+        ([CREDIT], "not reviewed yet"),
     ]
 
 

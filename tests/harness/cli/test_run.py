@@ -222,7 +222,7 @@ def test_a_gate_that_was_not_passed_is_reported(
     assert_any_message(capsys.readouterr().out.splitlines(), "require query")
 
 
-def test_known_findings_pass_once_they_have_reasons(
+def test_known_findings_pass_once_they_are_written(
     register: Register, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     register(WRONG)
