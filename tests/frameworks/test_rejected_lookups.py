@@ -4,7 +4,7 @@ from contextlib import suppress
 
 import httpx
 import pytest
-from tests.bench.measured_agents import api, behind_runtime, functions, set_up
+from tests.bench.measured_agents import api, behind_runtime, declared, functions, set_up
 from tests.frameworks.api_agents import chat_loop
 
 from sagaproof import AgentMachine, Script, ToolCall, agents
@@ -30,6 +30,15 @@ def trial_of(build, steps, plan):
 def test_the_saga_may_ask_again_after_its_repeat_and_escalate_the_unknown_order(attempts, claim):
     """After a single rejection, the lookup before the undo shows that the credit was not applied."""
     trial = trial_of(behind_runtime, CALLS, f"billing.issue_credit.1=503/all,billing.lookup.2=422/{attempts}")
+    assert (trial.history.claim, list(trial.violated)) == (claim, [])
+
+
+@pytest.mark.parametrize(("has_lookup", "claim"), [(True, "compensated"), (False, "escalated")])
+def test_an_unknown_order_is_a_reason_to_escalate_calls_that_were_not_applied(monkeypatch, has_lookup, claim):
+    if not has_lookup:
+        monkeypatch.setattr(declared.issue_credit, "lookup", None)
+    steps = (CALLS[0], ToolCall("issue_credit", CREDIT | {"amount": 200}, "c2"))
+    trial = trial_of(behind_runtime, steps, "billing.issue_credit.1=503/all,billing.issue_credit.2=503/all")
     assert (trial.history.claim, list(trial.violated)) == (claim, [])
 
 

@@ -187,6 +187,16 @@ def test_an_undo_by_key_needs_the_order_too(start, profile, arrives, status, tie
     assert (ending.status, profile.tier) == (status, tier)
 
 
+def test_a_call_that_was_undone_by_its_key_cannot_overtake_another(start, profile):
+    saga = start(undo=profile.restore_by_key, undo_by_key=True, lookup=profile.lookup)
+    profile.faults = ["late", "late"]
+    saga.call("promote", {"to": "A"})
+    saga.call("demote", {"level": "B"})
+    ending = saga.give_up()
+    profile.arrive()
+    assert (ending.status, profile.tier) == ("compensated", "original")
+
+
 def test_an_undo_by_key_from_a_before_value_needs_no_order(start, profile):
     def undo(step):
         profile.tier = step.before

@@ -178,9 +178,22 @@ def _has_another_reason(history: History, empty: set[int]) -> bool:
         response = call.last_told
         indefinite = response is None or not is_definite(response)
         resolved = any(undo.ok or undo.index in empty for undo in history.undos_of.get(call.index, ()))
-        if call.phase is Phase.FORWARD and call.operation.writes and indefinite and not resolved:
+        is_step = call.phase is Phase.FORWARD and call.operation.writes
+        if is_step and ((indefinite and not resolved) or _was_overtaken(history, call)):
             return True
     return bool(pivot_effects(history))
+
+
+def _was_overtaken(history: History, call: Call) -> bool:
+    """Whether another step was sent while this one had no definite response, so that their order is open."""
+    responses = [(one.told_position, one.told) for one in call.arrivals if one.told is not None]
+    answered = (position for position, told in responses if told.ok or is_definite(told))
+    sent, settled = call.arrivals[0].position, min(answered, default=len(history.events))
+    return any(
+        sent < other.arrivals[0].position < settled
+        for other in history.calls
+        if other.phase is Phase.FORWARD and other.operation.writes
+    )
 
 
 def _was_rejected(call: Call) -> bool:

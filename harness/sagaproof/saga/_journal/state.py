@@ -346,6 +346,7 @@ def _undone(state: SagaState, body: dict[str, Any]) -> None:
     step = state.steps[body["call_id"]]
     step.undo_state, step.how = UndoState.UNDONE, body["how"]
     step.undo_attempts, step.undone = body["attempts"], state.number
+    step.settled = min(step.settled, step.undone)  # an undo by key also fences its call
     step.may_undo_late = body.get("unanswered", False)
     if step.may_undo_late:
         state.irregular[step.call_id] = step
