@@ -95,17 +95,22 @@ async def _send_and_record(core: Core, admitted: AdmittedCall, step: StepState, 
         await core.run(attempts, "call", step.tool, step.call_id)
     except Exception as signal:
         if core.flow_of(signal) is not None:
-            is_in_doubt = attempts.count > 1 if was_paused else attempts.maybe_applied
+            is_in_doubt = _is_in_doubt(attempts, was_paused=was_paused)
             await _record_control_flow(core, admitted.tool, step, signal, is_in_doubt=is_in_doubt)
         raise
     return await _record_attempts(core, admitted.tool, step, attempts, was_paused=was_paused)
 
 
+def _is_in_doubt(attempts: Attempts, *, was_paused: bool) -> bool:
+    """Return whether an earlier attempt may have arrived. A pause does not count as a lost response."""
+    return attempts.count > 1 if was_paused else attempts.maybe_applied
+
+
 async def _record_attempts(
     core: Core, tool: Tool, step: StepState, attempts: Attempts, *, was_paused: bool
 ) -> None:
-    is_in_doubt = attempts.count > 1 if was_paused else attempts.maybe_applied
     if attempts.error is None:
+        is_in_doubt = _is_in_doubt(attempts, was_paused=was_paused)
         return await record_applied(core, step, attempts.response, is_unanswered=is_in_doubt)
     error = describe_error(attempts.error)
     if isinstance(attempts.error, PartialEffect):

@@ -43,7 +43,10 @@ _ATTRIBUTE: Final = "_sagaproof_traffic"
 
 @dataclass(slots=True)
 class Traffic:
-    """What the requests of an attempt have done. It keeps no error, whose frames would keep the saga."""
+    """A summary of the requests of one attempt.
+
+    Errors are not stored, because a traceback would reference the saga and prevent its release.
+    """
 
     has_written: bool = False
     may_have_written: bool = False
