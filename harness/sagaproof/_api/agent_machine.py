@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, ClassVar, Final
 
-from hypothesis import Verbosity, settings
+from hypothesis import Phase, Verbosity, settings
 
 from sagaproof._api.ineffective import check_patterns
 from sagaproof._api.kept_tests import in_place_of, names_own_calls, require_faults, require_tools
@@ -25,13 +25,14 @@ from sagaproof._api.subjects import subject_of_exploration, systems_of_test
 from sagaproof._checks.campaign_check import Check
 from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._machine.budget import Budget
 from sagaproof._machine.discovery import discover
 from sagaproof._machine.drawing import hidden_rules
 from sagaproof._machine.learning.rest_fakes import RestFakes, note_about, parse_lessons
 from sagaproof._machine.profiles import PROFILES, at_leisure, promoted_at_most, register, usual
 from sagaproof._machine.rules import AgentRules
 from sagaproof._machine.run_script import ScriptRun, ScriptRuns, kind_of
-from sagaproof._machine.runner import failures_of
+from sagaproof._machine.runner import failures_of, reactions_of
 from sagaproof._machine.session import SearchEnded, Session, Violation
 from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._model.event import Called, ToolReturned
@@ -42,6 +43,7 @@ from sagaproof._model.script import Script
 from sagaproof._run.agent import MissingField
 from sagaproof._run.former_plans import explaining, former_meaning
 from sagaproof._run.unmodelled import UnusableResponse
+from sagaproof._search.explorer import Progress
 from sagaproof._search.retries import longer_plans
 from sagaproof._search.scenario import Scenario
 from sagaproof._search.settings import Settings
@@ -268,11 +270,11 @@ class AgentMachine(AgentRules):
     @classmethod
     def _run_search(cls, how: settings | None, *, brief: bool) -> MachineResult:
         __tracebackhide__ = True
-        with cls._new_session() as session:
+        with cls._new_session(searches=True) as session:
             result = MachineResult(session.trials.subject.name, cls, session, {})
             RESULTS.append(result)
+            session.budget.on_run = lambda _runs: show_progress(session.progress())
             session.on_problem = partial(announce, operations=session.trials.runner.world.state.operations)
-            session.on_progress = show_progress
             try:
                 cls._search_into(result, at_leisure(how or usual()), brief=brief)
             except Exception as error:
@@ -296,15 +298,24 @@ class AgentMachine(AgentRules):
             raise ExceptionGroup(f"{len(failures)} failures", failures)
         if failures:
             raise failures[0]
+        if session.budget.is_used_up:  # which also explains why nothing was tested
+            result.require_judged_rules()
         result.require_not_vacuous()
+        if Phase.generate in how.phases:
+            result.require_judged_rules()
         operations = session.trials.runner.world.state.operations
         session.notices += map(note, check_patterns(session.trials.subject.patterns, operations))
 
     @classmethod
     @contextmanager
-    def _new_session(cls) -> Iterator[Session]:
+    def _new_session(cls, *, searches: bool = False) -> Iterator[Session]:
         with cls._levels(stages_of) as levels:
             trials = levels[-1]
+            budget = Budget(
+                trials.settings, trials.runner, lambda runs: show_progress(Progress(0, runs, 0, 0))
+            )
+            if searches:
+                trials.before_probe = budget.allow_run
             for text in (*trials.subject.warnings, *option_warnings(cls.options)):
                 trials.runner.note(text)
             for name, text in unused_attributes(cls, AgentMachine).items():
@@ -315,7 +326,14 @@ class AgentMachine(AgentRules):
                     f"runs. Rename it, or write {name} = None to disable the rule",
                     f"the rule {name}",
                 )
-            session = Session(levels, cls._discover(trials))
+            vocabulary = cls._discover(trials)
+            session = Session(
+                levels,
+                vocabulary,
+                reactions_of(cls, vocabulary.routes),
+                budget,
+                has_independent=bool(exploration_of_machine(cls, AgentMachine).independent),
+            )
             try:
                 yield session
             finally:

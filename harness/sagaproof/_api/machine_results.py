@@ -20,7 +20,7 @@ from sagaproof._model.redacted_names import shown_names, with_shown_names
 from sagaproof._model.script import Script
 from sagaproof._printable import printable
 from sagaproof._report.build.scenario import build_scenario
-from sagaproof._report.formatting import plural, to_json_value
+from sagaproof._report.formatting import listed, plural, to_json_value
 from sagaproof._report.redactor import Redactor
 from sagaproof._report.text.card import problem_card
 from sagaproof._search.campaign import Campaign, RegressionTest
@@ -57,10 +57,7 @@ class MachineResult:
         raised = self.session.vocabulary.raised
         if raised:
             why = f"Without any call it raises {self._redacted(raised)}. {why}"
-        unchecked = self.session.trials.runner.env.unchecked()
-        gaps = "".join(f"\n{self._redacted(gap.text)}" for gap in unchecked[:_GAPS_MAX])
-        if unchecked[_GAPS_MAX:]:
-            gaps += f"\n{plural(len(unchecked) - _GAPS_MAX, 'more gap')} with -v"
+        gaps = self._gaps()
         why += gaps
         if not tables.effects:
             what = "took effect" if tables.calls else "was intercepted"
@@ -69,6 +66,31 @@ class MachineResult:
             raise VacuousMachine(" ".join(filter(None, (headline, reason, why))))
         if not tables.steps and self.session.trials.settings.faults:
             raise VacuousMachine(f"{self.name}: no fault was injected, so nothing was tested{gaps}")
+
+    def require_judged_rules(self) -> None:
+        """Raise `VacuousMachine` if the agent's tools allow one of the three rules, and no run has judged it."""
+        __tracebackhide__ = True
+        session = self.session
+        unjudged = session.unjudged_rules()
+        if not unjudged:
+            return
+        slugs, limit = listed(list(unjudged)), session.vocabulary.routes.turns_max
+        text = f"{self.name}: no run judged {slugs}: {'; '.join(dict.fromkeys(unjudged.values()))}."
+        if session.budget.is_used_up:
+            raise VacuousMachine(f"{text} Raise runs or seconds.")
+        if limit is not None:
+            text += f" The agent stops after {plural(limit, 'turn')}."
+        raise VacuousMachine(
+            f"{text}\nAdd such a run to `scripts`. If the agent never allows one, set "
+            f'skip_checks = {{"{next(iter(unjudged))}": "the reason"}}.{self._gaps()}'
+        )
+
+    def _gaps(self) -> str:
+        unchecked = self.session.trials.runner.env.unchecked()
+        gaps = "".join(f"\n{self._redacted(gap.text)}" for gap in unchecked[:_GAPS_MAX])
+        if unchecked[_GAPS_MAX:]:
+            gaps += f"\n{plural(len(unchecked) - _GAPS_MAX, 'more gap')} with -v"
+        return gaps
 
     def campaign(self, name: str) -> Campaign:
         """Return the campaign of the finished machine under a name, with a test for each failing example."""
@@ -128,7 +150,7 @@ class MachineResult:
             "name": self.name,
             "level": self.session.trials.settings.level,
             "examples": tables.examples,
-            "runs": self.session.runs.count,
+            "runs": self.session.budget.runs,
             "rules": {name: asdict(count) for name, count in sorted(tables.rules.items())},
             "never_went_through": self._blocked_rules(),
             "unchecked": {
@@ -145,7 +167,7 @@ class MachineResult:
                     "operation": trial.problems[kind][1].operation,
                     "plan": str(trial.plan),
                     "calls": len(trial.script.calls),
-                    "example": self.session.first[kind],
+                    "example": self.session.level.first.get(kind, 0),
                     "program": self.programs[kind],
                 }
                 for kind, trial in self.session.found.items()

@@ -13,7 +13,7 @@ from typing import Any
 
 from sagaproof._machine.arguments import UNKNOWN, Argument, ResultField, Signature
 from sagaproof._machine.drawing import Draw
-from sagaproof._machine.live_run import LiveRun
+from sagaproof._machine.live_run import LiveRun, MadeCall
 from sagaproof._machine.run_script import ScriptRuns
 from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._machine.working_calls import ready_arguments
@@ -84,6 +84,18 @@ class Choices:
                 return self.with_references((call.tool, {**call.args, name: value}), run)
         return None
 
+    def ids_from(self, made: MadeCall, tool: str) -> dict[str, Any]:
+        """Return the arguments of a tool that can take an id which a call has returned, with that id."""
+        ids = {}
+        for name, argument in self.vocabulary.tools[tool].items():
+            if is_id(name) and not argument.is_listed:
+                results = _matching_results(name, [made], takes_any_id=argument.is_guess)
+                for value in [one for one in results if argument.suits(one) and one not in argument.values][
+                    :1
+                ]:
+                    ids[name] = value
+        return ids
+
     def parallel_call(self, draw: Draw, run: LiveRun) -> Call:
         """Draw one of the calls of a turn. Those that work conflict most, so they are preferred."""
         if len(self.vocabulary.working) > 0 and draw.one_of((True, True, False)):
@@ -153,7 +165,7 @@ class Choices:
         if working is None:
             signature = vocabulary.tools[tool]
             guessed = (name for name, value in signature.items() if value.is_guess and not value.is_optional)
-            if any(not _matching_results(name, run) for name in guessed):
+            if any(not _matching_results(name, run.made()) for name in guessed):
                 return 1
         elif not self.is_ready(tool, run):
             return 3 if self._needed_first(tool, run) else 0.1
@@ -190,22 +202,22 @@ def _values(name: str, argument: Argument, run: LiveRun) -> list[Any]:
     values = [_resolved(one, run) for one in argument.values]
     if argument.is_listed:
         return values
-    results = [value for value in _matching_results(name, run) if argument.suits(value)]
+    results = [value for value in _matching_results(name, run.made()) if argument.suits(value)]
     return [*results, *values] if argument.is_guess else [*values, *results]
 
 
-def _matching_results(name: str, run: LiveRun) -> list[Any]:
+def _matching_results(name: str, calls: Iterable[MadeCall], *, takes_any_id: bool = True) -> list[Any]:
     """Return the fields of earlier results that are named like an argument, the latest first.
 
     If there are none, an argument that is named like an id matches any id.
     """
-    bare, fields = name.removesuffix("_id"), list(_result_fields(run))[::-1]
+    bare, fields = name.removesuffix("_id"), list(_result_fields(calls))[::-1]
     results = [
         value
         for tool, field, value in fields
         if field in {name, f"{bare}_id"} or (field in {"id", ""} and (bare in tool or bare == "id"))
     ]
-    return results or [value for _, field, value in fields if field == "id" and bare != name]
+    return results or [value for _, field, value in fields if takes_any_id and field == "id" and bare != name]
 
 
 def _resolved(value: Any, run: LiveRun) -> Any:
@@ -218,9 +230,9 @@ def _resolved(value: Any, run: LiveRun) -> Any:
     return UNKNOWN
 
 
-def _result_fields(run: LiveRun) -> Iterator[tuple[str, str, Any]]:
+def _result_fields(calls: Iterable[MadeCall]) -> Iterator[tuple[str, str, Any]]:
     """Yield the tool, name and value of each scalar in the results. A bare text has no name."""
-    for made in run.made():
+    for made in calls:
         for scalar in scalars_of(made.result):
             if not isinstance(scalar.value, float) and (scalar.name or " " not in str(scalar.value)):
                 yield made.tool, scalar.name, scalar.value

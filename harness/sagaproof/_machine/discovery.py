@@ -6,18 +6,22 @@ arguments are searched for with which the write tools have an effect. Calls that
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
 from difflib import get_close_matches
+from itertools import cycle, islice
 from typing import Any, Final
 
 from sagaproof._drivers.frameworks.messages import GIVE_UP
 from sagaproof._machine.argument_search import ArgumentSearch, first_arguments
 from sagaproof._machine.arguments import Arguments, Signature
+from sagaproof._machine.budget import SearchStopped
 from sagaproof._machine.known_values import VALUES_MAX, KnownValues, Label
 from sagaproof._machine.learning.argument_repairs import ArgumentRepairs
 from sagaproof._machine.learning.known_scripts import learn_from_script
 from sagaproof._machine.learning.learner import Learner
 from sagaproof._machine.live_run import LiveRun, MadeCall
-from sagaproof._machine.probes import Prober
+from sagaproof._machine.probes import Probed, Prober
 from sagaproof._machine.references import by_call_id
 from sagaproof._machine.routes import Offer, Routes
 from sagaproof._machine.run_script import ScriptRuns
@@ -25,10 +29,10 @@ from sagaproof._machine.schemas import ArgumentSchema, CannotGenerate, schema_of
 from sagaproof._machine.tool_effects import count_calls, count_effects, is_declared_write
 from sagaproof._machine.vocabulary import Signatures, Vocabulary
 from sagaproof._model.claim import Claim
-from sagaproof._model.event import Wrote
+from sagaproof._model.event import Responded, Wrote
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
-from sagaproof._model.script import Script
+from sagaproof._model.script import Script, ToolCall
 from sagaproof._rest.objects import example_rows
 from sagaproof._run.stale_conversation import StaleConversation
 from sagaproof._run.unmodelled import UnusableResponse
@@ -37,6 +41,7 @@ from sagaproof._words import is_named_write, may_be_handoff
 from sagaproof.errors import LeakError, UsageError, suggest
 
 _JSON_TYPES: Final = {str: "string", int: "integer", bool: "boolean"}
+_ENDINGS_PROBED: Final = 2
 _OFFERS_MAX: Final = 32
 _TURNS_PROBED: Final = 26
 """More turns than the common limits allow, and than an example with default settings takes."""
@@ -103,13 +108,17 @@ class _Discovery:
                 advice="Set tools = {name: {argument: [values]}}, or scripts= with some calls. If the agent "
                 "takes a model, wrap it for its framework, as in agents.langgraph(factory).",
             )
-        if self._plays_model or self._prober.databases or self._open_signatures():
-            self._probe()
-        if has_rest or any(operation.vendor for operation in history.operations.values()):
-            self._find_unmodelled()
-        if has_rest:
-            self._learn_remaining_responses()
-        self._reject_wrong_names()
+        try:
+            if self._plays_model or self._prober.databases or self._open_signatures():
+                self._probe()
+            self._call_the_rest()
+            if has_rest:
+                self._learn_remaining_responses()
+            self._find_reaction_to_giving_up()
+        except SearchStopped:  # the search stops at once too, and says why
+            pass
+        else:
+            self._reject_wrong_names()
         signatures = self._signatures(filter(self._is_reachable, self._names()))
         errors = {**self._unsupported, **self._prober.errors}
         self._reject_if_nothing_is_left(signatures, errors)
@@ -133,6 +142,7 @@ class _Discovery:
             unmodelled=tuple(name for name in self._names() if isinstance(errors.get(name), NotModelled)),
             excluded_writes=tuple(name for name in self._names() if name in errors and self._why_write(name)),
             exceptions={name: shown for name in self._names() if (shown := self._learner.exception_of(name))},
+            deferred=frozenset(self._deferred),
             has_effect=bool(self._deferred) or any(calls.writes for calls in self._search.working.values()),
         )
 
@@ -239,9 +249,7 @@ class _Discovery:
                 for handoff in self._routes.paths_from(run.offer).get(offer, ()):
                     self._prober.call(run, *handoff)
             probed = self._prober.call(run, tool, first_arguments(signature))
-            has_more_effects = self._prober.finish(run) > self._usual_effects
-            if has_more_effects and not probed.activity.has_effect and probed.made is not None:
-                self._deferred.add(tool)
+            self._finish(self._prober, run, probed)
             if probed.error and self._arguments.learn_choices(tool, signature, probed.error):
                 self._surveyed.discard((tool, offer))  # the next error may be about another argument
             if probed.made is not None:
@@ -252,16 +260,22 @@ class _Discovery:
             self._surveyed.discard((tool, offer))
             self._search.succeeded.pop(tool, None)
 
+    def _finish(self, prober: Prober, run: LiveRun, probed: Probed) -> None:
+        """End the run of a single call, and note whether its effect has come only now."""
+        has_more_effects = prober.finish(run) > self._usual_effects
+        if has_more_effects and not probed.activity.has_effect and probed.made is not None:
+            self._deferred.add(probed.made.tool)
+
     def _add_result(self, made: MadeCall) -> None:
         self._known.add_result(made.tool, made.args, made.result, self._prober.ids_served.get(made.tool))
 
-    def _find_unmodelled(self) -> None:
-        """Call the tools that needed no probe. One that a dialect cannot serve would abort most examples."""
+    def _call_the_rest(self) -> None:
+        """Call the tools that needed no probe. One may be deferred, or need what a dialect cannot serve."""
         prober = Prober(self._trials, self._routes, self._learner, self._is_write)
         for tool, signature in self._signatures(self._names()).items():
             while not self._prober.has_called(tool):
                 with prober.run() as run:
-                    prober.call(run, tool, first_arguments(signature))
+                    self._finish(prober, run, prober.call(run, tool, first_arguments(signature)))
                 if tool not in prober.repair_responses():
                     break
         self._prober.proven |= prober.proven
@@ -279,28 +293,63 @@ class _Discovery:
         self._learner.repair_rollbacks()
 
     def _find_turn_limit(self) -> None:
-        """Repeat a call until the agent stops asking the model, which most do after a number of turns."""
+        """Call tools until the agent stops asking the model, which most do after a number of turns.
+
+        It may also stop because a call was refused, as a repetition often is. So a limit has to show with
+        another order of calls too.
+        """
         calls = [made for made in self._search.succeeded.values() if made.tool not in self._routes.handoffs]
         if not self._plays_model or not calls:
             return
-        made = min(calls, key=lambda call: bool(self._is_write(call.tool)))
+        calls.sort(key=lambda call: bool(self._is_write(call.tool)))
+        turns = self._turns_until_end(calls[:1])
+        if turns is not None and calls[1:] and turns != self._turns_until_end(calls[::-1]):
+            return
+        if turns is not None:
+            has_give_up = any(GIVE_UP in offer for offer in self._routes.offers)
+            self._routes.turns_max = max(1, turns - has_give_up)
+
+    def _turns_until_end(self, calls: Sequence[MadeCall]) -> int | None:
+        """Make calls in a cycle. Return how many turns succeed, or None if no limit has ended the run."""
         turns: int | None = None
         try:
             with self._prober.run() as run:
+                log, began = self._trials.runner.world.state.log, 0
                 try:
-                    while run.can_call(made.tool) and run.turns < _TURNS_PROBED:
-                        self._prober.call(run, made.tool, made.args)
+                    for made in islice(cycle(calls), _TURNS_PROBED * len(calls)):
+                        if run.can_call(made.tool) and run.turns < _TURNS_PROBED:
+                            began = len(log)
+                            self._prober.call(run, made.tool, made.args)
                 finally:
-                    turns = None if run.is_running else run.turns - 1
+                    first = next((event for event in log[began:] if isinstance(event, Responded)), None)
+                    is_refused = first is not None and not first.ok
+                    turns = None if run.is_running or is_refused else run.turns - 1
                 if turns is not None:
                     turns += run.finish().claim is Claim.COMPLETED
         except UsageError as error:
             # An agent that returns in the middle of the conversation may have no known outcome.
             if turns is None or isinstance(error, StaleConversation):
                 raise
-        if turns is not None:
-            has_give_up = any(GIVE_UP in offer for offer in self._routes.offers)
-            self._routes.turns_max = max(1, turns - has_give_up)
+        return turns
+
+    def _find_reaction_to_giving_up(self) -> None:
+        """Without a `give_up`, an agent may still tell from the model's last response that it has given up."""
+        routes, search = self._routes, self._search
+        if routes.has_give_up:
+            return
+        routes.heeds_giving_up = False
+        writes = [
+            made for made in search.succeeded.values() if made.has_effect or made.tool in self._deferred
+        ]
+        alone = [
+            made for made in writes if made.tool not in search.working or not search.working[made.tool].after
+        ]
+        for made in alone[:_ENDINGS_PROBED]:
+            script = Script("probe", (ToolCall(made.tool, made.args, "c1"),))
+            with suppress(UsageError):
+                finished, given_up = map(self._trials.fault_free, (script, replace(script, give_up_after=1)))
+                has_outcome = given_up.claim in {Claim.COMPENSATED, Claim.ESCALATED}
+                routes.heeds_giving_up |= has_outcome or len(given_up.calls) != len(finished.calls)
 
     # The tools
 

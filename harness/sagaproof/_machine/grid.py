@@ -3,249 +3,202 @@
 A run with a fault may reveal further targets, such as a retry or a compensation, and so open more cells.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import closing
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing, suppress
 from math import inf
 from typing import Final, NamedTuple
 
-from sagaproof._machine.codegen import source_of
 from sagaproof._machine.open_cells import Opening
-from sagaproof._machine.reactions import Reactions
-from sagaproof._machine.run_script import Place
 from sagaproof._machine.session import Promotion, Session
 from sagaproof._machine.targets import visits_of
 from sagaproof._model.event import Called, ToolReturned
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.overlap import holds_of
 from sagaproof._model.plan import ALL, EMPTY, Injection, Plan
 from sagaproof._model.point import Phase, Point
 from sagaproof._model.script import Script
-from sagaproof._search.frontier import Frontier, Job, Turn
 from sagaproof._search.other_paths import PLAIN_FAULTS, fallbacks_taken
 from sagaproof._search.parallel.executor import Run
-from sagaproof._search.results import RunResult, is_single_process
+from sagaproof._search.results import is_single_process
 from sagaproof._search.retries import can_prolong, is_retried, longer_plans
 from sagaproof.errors import NotInjected
 
 PROMOTED_RUNS_MAX: Final = 4000
 
 
-class _Sequel(NamedTuple):
-    """The possible follow-ups of a run that adds the fault `injection` to the plan `before`.
+class _Job(NamedTuple):
+    """A run that adds the fault `injection` to the plan `before`. `level` is the lowest that has both.
 
-    If the code retries, the fault gets its `longer` durations. If the tool fails, the script `retrying` has
-    the model call it again.
+    If the tool fails, the script `retrying` has the model call it again.
     """
 
+    script: Script
     before: Plan
     injection: Injection
-    longer: tuple[Injection, ...] = ()
+    level: int
     retrying: Script | None = None
+
+    @property
+    def run(self) -> Run:
+        return Run(self.script, self.before.plus(self.injection))
 
 
 class Grid:
-    """The systematic runs with faults of one level. The explorer's `Frontier` queues and orders them."""
+    """The systematic runs with faults."""
 
-    def __init__(self, session: Session, reactions: Reactions) -> None:
+    def __init__(self, session: Session) -> None:
         self._session = session
-        self._reactions = reactions
+        self._reactions = session.reactions
         self._settings = session.trials.settings
-        self._scripts: dict[str, Script] = {}
-        self._baselines: dict[str, History] = {}
-        self._frontier = Frontier(self._settings, self._baselines, lambda: ())
-        self._sequels: dict[tuple[str, Plan], _Sequel] = {}
         self._queued: set[tuple[str, Plan]] = set()
         self._repetitions: list[object] = []
         self._points: dict[tuple[str, Plan], frozenset[Point]] = {}
         self._is_generated = False
 
-    def fill(self) -> None:
-        """Run until no cell is open, or the search has to stop."""
+    def fill(self, level: int, meanwhile: Callable[[], None] | None = None) -> None:
+        """Run until no cell is open up to a level.
+
+        `meanwhile` is called once, after the single faults. The workers then already make the next runs.
+        """
         session = self._session
-        while not session.is_over:
+        while True:
             self._isolate_faults()
-            if not session.cells:
-                self._is_generated = False
+            openings = session.cells.take(level)
+            if not openings and meanwhile is None:
                 return
-            openings = session.cells.take()
-            stage = openings[0].stage
-            self._is_generated = stage.is_generated
-            extensions: dict[tuple[str, Plan], list[Injection]] = {}
-            for opening in openings:
-                for script, retrying in self._scripts_for(opening):
-                    name, (first, *longer) = self._name(script), opening.durations
-                    if self._queue(name, _Sequel(opening.plan, first, tuple(longer), retrying)):
-                        extensions.setdefault((name, opening.plan), []).append(first)
-            for (name, plan), injections in extensions.items():
-                self._frontier.add(name, _parent(plan, extensions=tuple(injections)))
-            self._run(self._jobs(self._frontier.turns(stage.faults + 1, session.runs.runs_left)))
+            self._is_generated = any(one.stage.is_generated for one in openings)
+            jobs = [job for opening in _in_turns(openings) for job in self._jobs_for(opening)]
+            if meanwhile is None or (openings and not openings[0].plan):
+                self._run(jobs)
+            else:
+                self._run(jobs, meanwhile)
+                meanwhile = None
 
-    def probe_rollback(self, usual: History) -> None:
-        """End a script in each way that may start a rollback: its last tool fails, or the model after it."""
-        visits, last = visits_of(usual), len(usual.script.calls) - 1
-        places = [one for one in self._places(usual) if visits[one.point].turn == last]
-        steps = [one for one in places if visits[one.point].target.where.phase is Phase.FORWARD]
-        of_model = [one for place in places for one in place.fitting if one.fault == "model-fails"]
-        self._run_each(usual.script, [*map(_plainest_failure, steps[:1]), *of_model[:1]])
-
-    def go_on_after_pivot(self, usual: History) -> None:
-        """Let the pivot of a script be rejected or time out, and go on.
+    def go_on_after_pivots(self, histories: Iterable[History]) -> None:
+        """Let the first pivot of each script be rejected or time out, and go on.
 
         An agent may allow a later step only after the rejection, or after it has looked the pivot up.
         """
-        visits = visits_of(usual)
-        for place in self._places(usual):
+        self._is_generated = False
+        self._run([job for history in histories for job in self._going_on_after_pivot(history)])
+
+    def _going_on_after_pivot(self, usual: History) -> Iterator[_Job]:
+        session, visits = self._session, visits_of(usual)
+        for place in session.places(usual):
             visit = visits[place.point]
             if visit.target.where.position == "pivot" and visit.turn is not None:
-                if (script := self._reactions.going_on(usual.script, visit.turn)) is not None:
-                    self._run_each(script, [_plainest_failure(place), *_lasting_timeout(place)])
+                script = self._reactions.going_on(usual.script, visit.turn)
+                timeouts = [one for one in place.fitting if one.fault == "timeout" and one.times == ALL]
+                if script is not None:
+                    for injection in ((place.plain_failures or place.fitting)[0], *timeouts):
+                        yield _Job(script, EMPTY, injection, session.level_of(usual, injection))
                 return
-
-    def _places(self, usual: History) -> list[Place]:
-        return self._session.trials.places(usual) if self._settings.faults and not usual.is_aborted else []
-
-    def _run_each(self, script: Script, injections: Iterable[Injection]) -> None:
-        for injection in injections:
-            self._add_variant(script, _Sequel(EMPTY, injection))
-        self._run([])
 
     def promote(self, scripts_max: int, runs_max: int = PROMOTED_RUNS_MAX) -> None:
         """Run the shortest of the generated scripts that reached a new cell under every single fault."""
         session = self._session
         chosen = sorted(session.promoted.values(), key=lambda script: len(script.calls))[:scripts_max]
-        self._is_generated = True
-        for script in chosen if self._settings.faults else ():
-            name = self._name(script)
-            injections = session.trials.candidates.of(self._baselines[name])
-            self._frontier.add(name, _parent(EMPTY, extensions=injections))
-        jobs = self._jobs(self._frontier.turns(1, runs_max))
-        made = self._run(jobs[:runs_max])
-        session.promotion = Promotion(len(chosen), len(session.promoted), made, len(jobs) - made)
+        runs = [
+            Run(script, EMPTY.plus(injection))
+            for script in chosen
+            for place in session.places(session.runs.fault_free(script))
+            for injection in place.fitting
+        ]
+        session.promotion = promotion = Promotion(len(chosen), len(session.promoted), 0, len(runs))
+        with closing(session.runs.each_of(runs[:runs_max])) as histories:
+            for history in histories:
+                session.count_systematic(history, len(session.levels) - 1, is_generated=True)
+                promotion.runs, promotion.left = promotion.runs + 1, promotion.left - 1
 
-    # Scripts
-
-    def _scripts_for(self, opening: Opening) -> Iterator[tuple[Script, Script | None]]:
-        """Yield the scripts in which to inject a fault, each with the one that retries a failed tool call."""
+    def _jobs_for(self, opening: Opening) -> Iterator[_Job]:
+        """Yield the runs for a cell, in scripts that end as the cell asks."""
         script, turn, reactions = opening.script, opening.visit.turn, self._reactions
+        job = _Job(script, opening.plan, opening.injection, opening.stage.level)
         retrying = None
         if turn is not None:
             going_on = reactions.going_on(script, turn)
             if opening.goes_on:
                 if going_on is not None and self._reaches(going_on, opening):
-                    yield going_on, None
+                    yield job._replace(script=going_on)
                 return
             if opening.may_retry and opening.visit.target.where.phase is Phase.FORWARD:
                 retrying = reactions.retrying(script, turn, self._session.vocabulary.routes.turns_max)
             # The point may need what follows its turn, as does the cut response with the model's next call.
             variants = (reactions.giving_up(script, turn), going_on)
             script = next((one for one in variants if one and self._reaches(one, opening)), script)
-        yield script, retrying if retrying and self._reaches(retrying, opening) else None
-        is_first_crash = is_single_process(opening.plan) and not is_single_process(Plan(opening.durations))
+        yield job._replace(
+            script=script, retrying=retrying if retrying and self._reaches(retrying, opening) else None
+        )
+        is_first_crash = is_single_process(opening.plan) and not is_single_process(Plan.of(job.injection))
         if is_first_crash and (giving_up := reactions.giving_up_after_crash(script)) is not None:
-            yield giving_up, None
+            yield job._replace(script=giving_up)
 
     def _reaches(self, script: Script, opening: Opening) -> bool:
         """Run another script under the plan of an opening, and return whether it has the same point."""
-        key = (source_of(script), opening.plan)
+        session, key = self._session, (repr(script), opening.plan)
         if key not in self._points:
-            try:
-                history = self._session.runs.of(Run(script, opening.plan))
-            except NotInjected:
-                history = None
             self._points[key] = frozenset()
-            if history is not None and not history.is_aborted:
-                self._session.count_systematic(history, is_generated=self._is_generated)
-                self._points[key] = frozenset(
-                    one.point for one in self._session.trials.candidates.of(history)
-                )
-        return opening.durations[0].point in self._points[key]
+            with suppress(NotInjected):
+                history = session.runs.of(Run(script, opening.plan))
+                level = opening.stage.level if opening.plan else 0
+                session.count_systematic(history, level, is_generated=self._is_generated)
+                self._points[key] = frozenset(place.point for place in session.places(history))
+        return opening.injection.point in self._points[key]
 
     def _isolate_faults(self) -> None:
         """Try the faults of an example singly if it has reached a new row, where none was left to inject."""
         session = self._session
         while session.unexplained:
-            example = session.unexplained.pop()
+            example, level = session.unexplained.pop()
             for plan in example.plan.proper_subsets():
                 if plan and session.cells.has_new_row(example):
                     history = session.run_if_possible(example.script, plan)
                     if history is not None:
-                        session.count_systematic(history, is_generated=True)
+                        session.count_systematic(history, level, is_generated=True)
 
-    # The frontier
-
-    def _name(self, script: Script) -> str:
-        """Return the name of a script in the frontier. Their own names are all the same."""
-        name = source_of(script)
-        if name not in self._scripts:
-            self._scripts[name], self._baselines[name] = script, self._session.runs.fault_free(script)
-        return name
-
-    def _queue(self, name: str, sequel: _Sequel) -> bool:
-        """Note that a run is due. Return False if it has been before."""
-        key = (name, sequel.before.plus(sequel.injection))
-        if key in self._queued:
-            return False
-        self._queued.add(key)
-        self._sequels[key] = sequel
-        return True
-
-    def _add_variant(self, script: Script, sequel: _Sequel) -> None:
-        name, plan = self._name(script), sequel.before.plus(sequel.injection)
-        if self._queue(name, sequel):
-            self._frontier.add_variants(name, _parent(plan, longer=(plan,)), 0, owned=True)
-
-    @staticmethod
-    def _jobs(turns: Iterable[Turn]) -> list[tuple[str, Job]]:
-        return [(turn.script, job) for turn in turns for job in turn.jobs]
-
-    def _run(self, jobs: Sequence[tuple[str, Job]]) -> int:
-        """Run jobs and then their sequels. Return how many of the jobs themselves were run."""
-        made = self._run_batch(jobs)
-        while variants := self._jobs(self._frontier.variant_turns()):
-            self._run_batch(variants)
-        return made
-
-    def _run_batch(self, jobs: Sequence[tuple[str, Job]]) -> int:
+    def _run(self, jobs: Sequence[_Job], meanwhile: Callable[[], None] = lambda: None) -> None:
+        """Run the jobs that are new, and then their sequels."""
         session = self._session
-        runs = [Run(self._scripts[name], job.plan) for name, job in jobs]
-        sequels: list[tuple[Script, _Sequel]] = []
-        made = 0
-        with closing(session.runs.each_of(runs)) as histories:
-            while not session.is_over and (result := next(histories, None)) is not None:
-                number, history = result
-                name, job = jobs[number]
-                made += 1
-                session.count_systematic(history, is_generated=self._is_generated)
-                session.report_progress(len(job.plan), len(jobs) - made)
-                sequel = self._sequels.pop((name, job.plan), None)
-                if sequel is not None and not history.is_aborted:
-                    sequels += self._after(runs[number].script, sequel, history)
-        session.is_cut_short |= made < len(jobs)
-        # Queueing a sequel may take a fault-free run, for which no pool may be open.
-        for script, sequel in sequels:
-            self._add_variant(script, sequel)
-        return made
+        sequels: list[_Job] = []
+        jobs = [job for job in jobs if self._is_new(job.run)]
+        session.runs_due += len(jobs)
+        with closing(session.runs.each_of([job.run for job in jobs], meanwhile)) as histories:
+            for history, job in zip(histories, jobs, strict=True):
+                session.runs_due -= 1
+                session.count_systematic(history, job.level, is_generated=self._is_generated)
+                sequels += () if history.is_aborted else self._sequels(job, history)
+        if sequels:
+            self._run(sequels)
 
-    def _after(self, script: Script, sequel: _Sequel, history: History) -> Iterator[tuple[Script, _Sequel]]:
+    def _is_new(self, run: Run) -> bool:
+        count = len(self._queued)
+        self._queued.add((repr(run.script), run.plan))
+        return len(self._queued) > count
+
+    def _sequels(self, job: _Job, history: History) -> Iterator[_Job]:
         """Yield the runs that differ from one that was made. Without a retry, a longer fault would not."""
-        injection = sequel.injection
-        longer = list(sequel.longer) if is_retried(injection, history) else []
-        for plan in longer_plans(history, self._settings):
-            longer += [one for one in plan if one.point == injection.point and one != injection]
+        injection, settings = job.injection, self._settings
+        longer = [one for plan in longer_plans(history, settings) for one in plan if one not in history.plan]
+        can_span = FAULTS[injection.fault].spans and "all" in settings.durations
+        if can_span and injection.times == 1 and is_retried(injection, history):
+            longer.append(injection._replace(times=ALL))
         for one in longer:
-            yield script, sequel._replace(injection=one, longer=())
-        if not sequel.before and injection.fault in PLAIN_FAULTS:
+            if one.point == injection.point:
+                yield job._replace(injection=one)
+        if not job.before and injection.fault in PLAIN_FAULTS:
             # Inside a tool, a concurrent call may still be under way when this one fails.
             for hold in holds_of(Plan(self._session.trials.candidates.choices(history))):
-                yield script, _Sequel(history.plan, hold)
-            if (repeating := self._repeating_fallback(script, injection, history)) is not None:
-                yield repeating, _Sequel(EMPTY, injection)
+                yield _Job(job.script, history.plan, hold, job.level)
+            if (repeating := self._repeating_fallback(job.script, injection, history)) is not None:
+                yield _Job(repeating, EMPTY, injection, job.level)
         attempts = _attempts_of_failed_tool(history, injection.point)
-        if sequel.retrying is not None and attempts:
+        if job.retrying is not None and attempts:
             # The fault ends with the tool call, so that the model's retry can succeed.
-            if injection.times == ALL and can_prolong(injection.fault, self._settings):
+            if injection.times == ALL and can_prolong(injection.fault, settings):
                 injection = injection._replace(times=attempts)
-            yield sequel.retrying, _Sequel(sequel.before, injection)
+            yield _Job(job.retrying, job.before, injection, job.level)
 
     def _repeating_fallback(self, script: Script, injection: Injection, history: History) -> Script | None:
         """Return the script that repeats a tool call which has fallen back. Its first way may work now."""
@@ -259,20 +212,15 @@ class Grid:
         return repeating
 
 
-def _parent(
-    plan: Plan, *, extensions: tuple[Injection, ...] = (), longer: tuple[Plan, ...] = ()
-) -> RunResult:
-    """Return what the frontier needs of a run."""
-    result = RunResult(plan, None, {}, frozenset(), (), (), inert=False, extension_count=len(extensions))
-    return result._replace(extensions=extensions, longer=longer)
+def _in_turns(openings: Iterable[Opening]) -> list[Opening]:
+    """Order cells so that every tool gets a fault before any gets its second."""
+    counts: Counter[str] = Counter()
 
+    def number_within_tool(opening: Opening) -> int:
+        counts[opening.visit.target.tool] += 1
+        return counts[opening.visit.target.tool]
 
-def _plainest_failure(place: Place) -> Injection:
-    return (place.plain_failures or place.fitting)[0]
-
-
-def _lasting_timeout(place: Place) -> list[Injection]:
-    return [one for one in place.fitting if one.fault == "timeout" and one.times == ALL]
+    return sorted(openings, key=number_within_tool)
 
 
 def _attempts_of_failed_tool(history: History, point: Point) -> int:

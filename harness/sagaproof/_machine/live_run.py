@@ -181,13 +181,13 @@ class LiveRun:
             self._resume()
 
     def end(self, *, gives_up: bool) -> None:
-        """Finish the saga, or give it up."""
+        """Finish the saga, or give it up. To some agents both are the same, unless a call has failed."""
         self.record_writes()
         if not self.is_running or (gives_up and not self.draft.script.calls):
             return
         if not gives_up:
             self._tolerate_failure()
-        elif not self.progress.failed:
+        elif not self.progress.failed and self._routes.heeds_giving_up:
             self.draft.give_up()
         self.draft.has_ending = True
         self._resume()

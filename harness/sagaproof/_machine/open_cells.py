@@ -4,11 +4,12 @@ Only the runs that `take` hands out close a cell. A generated example can show a
 that it happens to have count for nothing, so that what is tried does not depend on the seed.
 """
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Sequence
 from itertools import groupby
 from typing import NamedTuple
 
-from sagaproof._machine.run_script import Place, ScriptRun, ScriptRuns, classes_by_point
+from sagaproof._machine.level_results import LevelResults
+from sagaproof._machine.run_script import Place, ScriptRun, classes_by_point
 from sagaproof._machine.targets import Target, Visit, visits_of
 from sagaproof._model.history import History
 from sagaproof._model.plan import Injection, Plan
@@ -29,16 +30,20 @@ class _Cell(NamedTuple):
     goes_on: bool = False
 
 
-class _Stage(NamedTuple):
-    """The order in which cells are tried. Those of tool calls come first, since they reveal the others."""
+class Stage(NamedTuple):
+    """The order in which cells are tried. Those of tool calls come first, since they reveal the others.
 
+    `level` is the index of the lowest level that has the faults of a cell.
+    """
+
+    level: int
     is_generated: bool
     faults: int
     is_outside_turns: bool
 
 
 class Opening(NamedTuple):
-    """A run that reaches a cell. `durations` has the fault at its point, for the fewest attempts first.
+    """A run that reaches a cell, and the fault to add to its plan.
 
     The model either `goes_on` after the fault or gives up, and then it `may_retry` in a further run.
     """
@@ -46,62 +51,65 @@ class Opening(NamedTuple):
     script: Script
     plan: Plan
     visit: Visit
-    durations: tuple[Injection, ...]
-    stage: _Stage
+    injection: Injection
+    stage: Stage
     rank: tuple[int, ...]
     goes_on: bool
     may_retry: bool
 
 
 class OpenCells:
-    """The cells of one level. `possible` has the cells of the report that any known run could cover."""
+    """The cells of all levels. Each is tried once, at the lowest level that has it."""
 
-    def __init__(self, trials: ScriptRuns) -> None:
-        self.possible: set[tuple[PointClass, str]] = set()
-        self._trials = trials
+    def __init__(self, levels: Sequence[LevelResults]) -> None:
+        self._levels = levels
         self._open: dict[_Cell, Opening] = {}
         self._closed: set[_Cell] = set()
         self._rows: set[PointClass] = set()
 
-    def __bool__(self) -> bool:
-        return bool(self._open)
+    def __len__(self) -> int:
+        return len(self._open)
 
     def has_new_row(self, history: History) -> bool:
         """Return whether a run reaches a class of points that no run given to `add` has."""
         return not self._rows.issuperset(classes_by_point(history).values())
 
-    def add(self, trial: ScriptRun, *, is_generated: bool = False, fails_last_call: bool = False) -> None:
-        """Open the cells that a run reaches after its last fault.
+    def add(
+        self, trial: ScriptRun, level: int, *, is_generated: bool = False, fails_last_call: bool = False
+    ) -> None:
+        """Open the cells that a run reaches after its last fault. `level` is the lowest that has its plan.
 
         With `fails_last_call`, its last tool call gets the plain failures after these very steps.
         """
-        history = trial.history
+        history, settings = trial.history, self._levels[-1].trials.settings
         self._rows.update(classes_by_point(history).values())
-        settings = self._trials.settings
-        places = self._trials.open_places(history)
+        places = [
+            (number, place)
+            for number, results in enumerate(self._levels[level:], start=level)
+            for place in results.trials.open_places(history)
+        ]
         if not places:
             return
         visits = visits_of(history)
         # The steps of a fallback may come from the same lines as those that they replace.
         path = tuple(fallback.step.operation.full for fallback in fallbacks_taken(history, settings))
         new = new_points(history, settings) if path else set()
-        for place in places:
+        for number, place in places:
             visit = visits[place.point]
             if place.point in new:
                 visit = visit._replace(situation=(visit.situation, path))
             if fails_last_call and visit.situation is None and visit.turn == len(trial.script.calls) - 1:
                 tools = tuple(call.tool for turn in trial.script.calls for call in calls_of(turn))
                 visit = visit._replace(situation=tools)
-            self._add_place(trial, place, visit, is_generated=is_generated, is_new=place.point in new)
+            stage = Stage(number, is_generated, len(trial.plan), visit.turn is None)
+            self._add_place(trial, place, visit, stage, is_new=place.point in new)
 
-    def _add_place(
-        self, trial: ScriptRun, place: Place, visit: Visit, *, is_generated: bool, is_new: bool
-    ) -> None:
-        stage = _Stage(is_generated, len(trial.plan), visit.turn is None)
+    def _add_place(self, trial: ScriptRun, place: Place, visit: Visit, stage: Stage, *, is_new: bool) -> None:
+        results = self._levels[stage.level]
         ranks = {goes_on: _rank(trial, visit, stage, goes_on=goes_on) for goes_on in (False, True)}
         plain = {one.fault for one in place.plain_failures}
         for fault, injections in groupby(place.fitting, key=lambda injection: injection.fault):
-            self.possible.add((visit.target.where, fault))
+            results.possible.add((visit.target.where, fault))
             cells = [_Cell(visit.target, fault)]
             if fault in plain and visit.situation is not None:
                 cells.append(_Cell(visit.target, fault, visit.situation))
@@ -110,21 +118,24 @@ class OpenCells:
             wanted = [cell for cell in cells if self._wants(cell, ranks[cell.goes_on])]
             if not wanted:
                 continue
-            durations = tuple(sorted(injections, key=lambda injection: injection.cost))
+            shortest = min(injections, key=lambda injection: injection.cost)
             for cell in wanted:
                 # If a tool fails after a fallback, its first way may work when the model calls it again.
                 is_of_fallback = is_new and len(trial.plan) == 1 and fault in plain and not cell.goes_on
                 rank, may_retry = ranks[cell.goes_on], is_of_fallback or (not trial.plan and cell == cells[0])
+                # One run has shown that a retry gets over the fault. The others are about the error path.
+                is_first = is_of_fallback or (cell == cells[0] and visit.target.where.attempt == "first")
+                injection = shortest if is_first else results.trials.lasting(shortest, place)
                 self._open[cell] = Opening(
-                    trial.script, trial.plan, visit, durations, stage, rank, cell.goes_on, may_retry
+                    trial.script, trial.plan, visit, injection, stage, rank, cell.goes_on, may_retry
                 )
 
     def _wants(self, cell: _Cell, rank: tuple[int, ...]) -> bool:
         return cell not in self._closed and (cell not in self._open or rank < self._open[cell].rank)
 
-    def take(self) -> list[Opening]:
-        """Close the cells of the earliest stage, and return the run for each. There must be an open cell."""
-        stage = min(opening.stage for opening in self._open.values())
+    def take(self, level: int) -> list[Opening]:
+        """Close the cells of the earliest stage up to a level, and return the run for each, if any."""
+        stage = min((one.stage for one in self._open.values() if one.stage.level <= level), default=None)
         due = [cell for cell, opening in self._open.items() if opening.stage == stage]
         taken = []
         # The run for a target also closes its own situation, and the cell of parallel calls in its row.
@@ -141,9 +152,10 @@ class OpenCells:
         return taken
 
 
-def _rank(trial: ScriptRun, visit: Visit, stage: _Stage, *, goes_on: bool) -> tuple[int, ...]:
+def _rank(trial: ScriptRun, visit: Visit, stage: Stage, *, goes_on: bool) -> tuple[int, ...]:
     """Return the sort key of a run for a cell. A rollback needs earlier steps, and going on a later one."""
     return (
+        stage.level,
         stage.is_generated,
         stage.faults,
         bool(trial.plan and trial.violated),  # the problem of one fault may hide that of another

@@ -83,6 +83,7 @@ class Prober:
     def run(self) -> Iterator[LiveRun]:
         """Enclose a run. If it reaches for something that the test lacks, its last tool gets the error."""
         self._last_tool = ""
+        self._trials.before_probe()
         run = LiveRun(self._trials, self.routes, fault_free=True)
         if run.offer is not None:
             self.routes.add_offer(run.offer)
@@ -142,6 +143,7 @@ class Prober:
             if Applied in map(type, runner.world.state.log[logged:]):
                 self.writers.add(tool)
             run.finish()  # raises, before a later call could be blamed
+        self.routes.has_give_up |= run.has_give_up and bool(run.activity)
         activity = run.activity.get(call.call_id, Activity())
         statements = self._statements() - before
         if not run.is_running:

@@ -1,7 +1,7 @@
 """Run and judge generated scripts, collect them into a campaign, and turn a problem into an exception."""
 
 import re
-from collections.abc import Container, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Hashable, Iterable, Mapping, Sequence
 from contextlib import nullcontext
 from copy import copy
 from dataclasses import dataclass
@@ -16,7 +16,7 @@ from sagaproof._model.fault import Fault, Observed, applicable
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
-from sagaproof._model.plan import EMPTY, Injection, Plan
+from sagaproof._model.plan import ALL, EMPTY, Injection, Plan
 from sagaproof._model.point import Phase, Point, PointClass
 from sagaproof._model.script import Script
 from sagaproof._problems.cause import Cause
@@ -96,6 +96,8 @@ class ScriptRuns:
         self.runner = runner
         self.campaign: Campaign | None = None
         self.sometimes: dict[str, SometimesCount] = {}
+        self.before_probe: Callable[[], None] = lambda: None
+        """Is called before each run of discovery, and may raise to end it."""
         self._watched: set[str] = set()
         self._sampler = Sampler(subject, settings, runner)
         self._judge = self._sampler.evaluator.judge
@@ -108,12 +110,15 @@ class ScriptRuns:
 
     def fault_free(self, script: Script) -> History:
         """Run a script without faults. The first run of each tool is watched for calls that bypass us."""
-        tools = {call.tool for call in script.every_call()}
-        with nullcontext() if tools <= self._watched else self.runner.watching_bypasses():
+        with nullcontext() if self.has_watched(script) else self.runner.watching_bypasses():
             history = self.run(script, EMPTY, None)
-        self._watched |= tools
+        self._watched.update(call.tool for call in script.every_call())
         history.twin = history
         return history
+
+    def has_watched(self, script: Script) -> bool:
+        """Return whether `fault_free` has watched each tool of a script."""
+        return self._watched.issuperset(call.tool for call in script.every_call())
 
     def run(self, script: Script, plan: Plan, fault_free: History | None) -> History:
         """Run a script under a plan. Raises `NotInjected` if the point of a fault is never reached.
@@ -191,6 +196,11 @@ class ScriptRuns:
         if injection in place.fitting:
             return True
         return can_prolong(injection.fault, self.settings) and injection._replace(times=1) in place.fitting
+
+    def lasting(self, injection: Injection, place: Place) -> Injection:
+        """Return a fault for all attempts, if this level has that. Hardly any code retries a rejection."""
+        lasting, is_rejection = injection._replace(times=ALL), FAULTS[injection.fault].family == "rejection"
+        return lasting if not is_rejection and self.allows(lasting, place) else injection
 
     @cached_property
     def kinds(self) -> tuple[tuple[str, int], ...]:

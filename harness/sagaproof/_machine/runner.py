@@ -1,11 +1,13 @@
-"""Search for the problems of a machine, level by level until one fails.
+"""Order the search of a machine: the three rules, the table of tools, and then level by level.
 
-A first draft has many problems at a high level, and they would bury the few that matter most. At each level,
-the cheap runs come first: the table of tools, and each tool without faults. The grid then tries every fault
-at every point that they reach. Hypothesis generates further sequences, and the grid tries what those add.
+At each level, the grid tries every fault at every point that the fault-free sequences reach. Hypothesis
+generates further sequences, and the grid tries what those add. The search stops soon after a problem. A first
+draft has many at a high level, which would bury those that matter most, so the lowest level is reported.
 """
 
 from collections.abc import Callable, Iterable
+from contextlib import suppress
+from functools import partial
 from typing import Final
 from unittest import SkipTest
 
@@ -15,15 +17,19 @@ from hypothesis.errors import Flaky
 from hypothesis.stateful import run_state_machine_as_test
 
 from sagaproof._checks.mistakes import is_specific
+from sagaproof._machine.budget import SearchStopped
 from sagaproof._machine.drawing import has_own_rules, independent_examples
 from sagaproof._machine.grid import Grid
 from sagaproof._machine.profiles import is_saved_only
 from sagaproof._machine.reactions import Reactions
+from sagaproof._machine.routes import Routes
 from sagaproof._machine.rules import AgentRules
-from sagaproof._machine.run_script import Kind, ScriptRuns
+from sagaproof._machine.run_script import Kind
 from sagaproof._machine.sequences import Sequences, call_towards
-from sagaproof._machine.session import BudgetUsedUp, SearchEnded, Session, Violation
-from sagaproof._machine.tool_table import judge_table_runs, tabulate_tools
+from sagaproof._machine.session import SearchEnded, Session, Violation
+from sagaproof._machine.shrinking import run_if_possible
+from sagaproof._machine.three_rules import judge_three_rules
+from sagaproof._machine.tool_table import tabulate_tools
 from sagaproof._model.history import History
 from sagaproof._model.notice import note
 from sagaproof._search.stages import failed_level_note
@@ -89,35 +95,61 @@ class _Search:
         self._how = settings(how, phases=phases, report_multiple_bugs=False)
         # `sagaproof keep` generates nothing, but needs the problems that the same runs show every time.
         self._is_systematic = Phase.generate in how.phases
-        self._reactions = _reactions_of(machine)
-        self._sequences = Sequences(session, self._reactions)
-        self._sequence_runs: dict[str, list[History]] = {}
+        self._has_sequences = self._is_systematic and session.reactions.calls_any_tool
+        self._sequences = Sequences(session)
+        self._grid = Grid(session)
+        self._has_unwound = False
         session.stops_at_first = session.trials.settings.fail_fast or not how.report_multiple_bugs
         self._raised: dict[Kind, Violation] = {}
-        """The violations that Hypothesis raised at this level. They have its steps as notes."""
+        """The violations that Hypothesis raised. They have its steps as notes."""
         self._user_error: Exception | None = None
         self._skip: SkipTest | None = None
 
     def failures(self) -> list[Exception]:
         session = self._session
-        runs_before = session.runs_started
-        for trials in () if self._is_futile() else session.levels:
-            self._begin_level(trials)
-            self._search_level()
-            if session.seen or self._user_error is not None:
-                break
+        runs_before, session.is_searching = session.runs_started, True
+        try:
+            with suppress(SearchStopped):
+                self._search()
+        finally:
+            session.is_searching = False
+            session.end_examples()
+            session.runs.close()
+            session.level = session.failing or session.level
         if self._skip is not None and session.runs_started == runs_before:
             self._user_error = self._skip
         violations = self._shrink()
-        # The few examples of a lower level can miss a problem that a higher one then finds.
-        while self._user_error is None and (below := session.failing_below()) is not None:
-            lower, trial = below
-            self._begin_level(lower)
-            session.count_systematic(trial.history, is_generated=True)
-            self._search_level()
+        while self._user_error is None and self._move_down():
             violations = self._shrink()
         self._add_notes()
         return [*violations, *filter(None, [self._user_error])]
+
+    def _search(self) -> None:
+        session, own = self._session, len(self._session.levels) - 1
+        if self._is_futile():
+            session.has_tried_tools = True
+            return
+        shares = [*[_LOWER_LEVEL_SHARE] * own, 1]
+        examples = [int(self._how.max_examples * share) for share in shares]
+        session.runs_due = sum(examples)
+        if self._has_sequences:
+            judge_three_rules(session, self._sequences)
+            tabulate_tools(session)
+            session.has_tried_tools = True
+            self._count(self._sequences.between_steps())
+            self._grid.go_on_after_pivots(self._count(self._sequences.after_pivots()))
+        session.has_tried_rules = True
+        for level, results in enumerate(session.levels):
+            self._fill(level, partial(self._generate_all, level, examples[level]))
+            if level == own and self._is_systematic and session.failing is None:
+                self._grid.promote(self._promoted_max)
+                self._fill(level)
+            results.is_searched = True
+            if session.failing is not None and not results.trials.settings.has_baseline:
+                return
+            if level != own:
+                session.on_news(f"level {results.name} has passed")
+        session.is_complete = True
 
     def _is_futile(self) -> bool:
         """Return whether no probe, no call of any tool and none of a few examples has an effect.
@@ -138,106 +170,50 @@ class _Search:
             trial = session.trials.judged(session.end_run())
             if trial.history.effects:
                 return False
+            session.watch(trial.script)
             session.tables.count_trial(trial, {})
-        self._generate(min(self._how.max_examples, _EXAMPLES_WITHOUT_EFFECT), fault_free=True)
-        return not (session.tables.effects or session.seen) and self._user_error is None
+        self._generate(0, min(self._how.max_examples, _EXAMPLES_WITHOUT_EFFECT), fault_free=True)
+        return not (session.tables.effects or session.failing)
 
-    def _begin_level(self, trials: ScriptRuns) -> None:
-        session = self._session
-        session.begin_level(trials)
-        self._raised.clear()
-
-    @property
-    def _is_over(self) -> bool:
-        return self._user_error is not None or self._session.is_over
-
-    @property
-    def _knows_enough(self) -> bool:
-        """Whether a problem is known, and no baseline needs all the others."""
-        return bool(self._session.seen) and not self._session.trials.settings.has_baseline
-
-    def _search_level(self) -> None:
-        session, examples = self._session, self._how.max_examples
-        trials, grid = session.trials, Grid(session, self._reactions)
-        is_own = trials is session.levels[-1]
-        if self._is_systematic and self._reactions.calls_any_tool:
-            self._call_each_tool(grid)
-            if self._knows_enough and not session.has_rollback:
-                return
-        if trials is session.levels[0] and trials.settings.faults:
-            self._generate(int(examples * _FAULT_FREE_SHARE), fault_free=True)
-        self._fill(grid)
-        if not self._knows_enough:
-            self._generate(examples if is_own else int(examples * _LOWER_LEVEL_SHARE))
-            self._fill(grid)
-        if is_own and self._is_systematic and not self._is_over and not self._knows_enough:
-            grid.promote(self._promoted_max)
-            self._fill(grid)
-
-    def _call_each_tool(self, grid: Grid) -> None:
-        """Make the table of tools and the shortest sequences, and learn whether anything rolls them back."""
-        session, reactions, sequences = self._session, self._reactions, self._sequences
-        session.begin_search()
-        # The table comes first, because its scripts are the shortest, and a user may interrupt the search.
-        if not session.tools:
-            tabulate_tools(session, reactions)
-        if reactions.repeats and reactions.varies_arguments:
-            self._count(sequences.repeated_values)
-        self._count(sequences.stacks)
-        for history in self._count(sequences.writes_between_steps):
-            if not session.has_rollback and not self._is_over:
-                grid.probe_rollback(history)
-        if not self._is_over:
-            judge_table_runs(session)
-
-    def _fill(self, grid: Grid) -> None:
-        """Close every cell. The agent's rollback may show only on the way, and then needs more sequences."""
+    def _fill(self, level: int, examples: Callable[[], None] | None = None) -> None:
+        """Close every cell up to a level. The agent's rollback may show only on the way."""
         session, sequences = self._session, self._sequences
-        if not self._is_systematic or self._is_over:
+        if not self._is_systematic:
+            if examples is not None:
+                examples()
             return
-        session.begin_search()
-        had_rollback = session.has_rollback
-        if self._reactions.calls_any_tool:
-            if had_rollback:
-                self._count(sequences.unwound, fails_last_call=True)
-                self._count(sequences.stacks, fails_last_call=True)
-                self._count(sequences.after_other_steps)
-            self._count(sequences.others_between_steps)
-            for history in self._count(sequences.after_pivots):
-                grid.go_on_after_pivot(history)
-        grid.fill()
-        if self._reactions.calls_any_tool and self._reactions.varies_arguments:
-            # These come last, so that no cell is closed at an invalid call if a valid one reaches it.
-            self._count(sequences.invalid_calls)
-            grid.fill()
-        if session.has_rollback and not had_rollback:
-            self._fill(grid)
+        if self._has_sequences and session.has_rollback and not self._has_unwound:
+            self._has_unwound = True
+            self._count(sequences.unwound(), fails_last_call=True)
+            self._count(sequences.after_other_steps())
+        if self._has_sequences and not level and examples is not None and session.reactions.varies_arguments:
+            # No cell is closed at an invalid call if a valid one reaches it.
+            self._count(sequences.invalid_calls(), is_generated=True)
+        self._grid.fill(level, examples)
+        if self._has_sequences and session.has_rollback and not self._has_unwound:
+            self._fill(level)
 
-    def _count(
-        self, make: Callable[[], Iterable[History]], *, fails_last_call: bool = False
-    ) -> list[History]:
-        """Judge the runs of a method of `Sequences` at this level. They are made only for the first."""
-        if self._is_over:
-            return []
-        if make.__name__ not in self._sequence_runs:
-            self._sequence_runs[make.__name__] = list(make())
-        for history in self._sequence_runs[make.__name__]:
-            self._session.count_systematic(history, fails_last_call=fails_last_call)
-        return self._sequence_runs[make.__name__]
+    def _count(self, histories: Iterable[History], **how: bool) -> list[History]:
+        counted = []
+        for history in histories:
+            self._session.count_systematic(history, **how)
+            counted.append(history)
+        return counted
 
-    def _generate(self, examples: int, *, fault_free: bool = False) -> None:
+    def _generate_all(self, level: int, examples: int) -> None:
+        if not level and self._session.trials.settings.faults:
+            self._generate(level, int(self._how.max_examples * _FAULT_FREE_SHARE), fault_free=True)
+        self._generate(level, examples)
+
+    def _generate(self, level: int, examples: int, *, fault_free: bool = False) -> None:
         """Run Hypothesis. It stops at a new problem, so for a baseline it is restarted to find the others."""
         session = self._session
-        while not self._is_over:
-            if not session.runs.runs_left:
-                session.is_cut_short = True
-                return
-            session.passed_over.update(session.seen)
+        stage = "no faults:" if fault_free else f"{session.levels[level].name}:"
+        while session.trials.settings.has_baseline or fault_free or session.failing is None:
+            session.passed_over.update(session.level.seen)
             only_counts = len(self._raised) >= _RESTARTS_MAX
-            session.begin_search(examples, fault_free=fault_free, only_counts=only_counts)
-            how = settings(
-                self._how, max_examples=max(examples, 1), database=self._database(fault_free=fault_free)
-            )
+            session.begin_examples(level, fault_free=fault_free, only_counts=only_counts)
+            how = settings(self._how, max_examples=max(examples, 1), database=self._database(stage))
             runs_before = session.runs_started
             failure = _run_hypothesis(self._machine, session, how)
             if failure is None:
@@ -246,26 +222,27 @@ class _Search:
                 # Hypothesis may only replay, and this stage has no saved example. A later one may have some.
                 self._skip = failure
                 return
-            if isinstance(failure, Violation):
-                self._raised[failure.kind] = failure
-                session.passed_over.add(failure.kind)
-                if self._knows_enough:
-                    return
-            else:
+            if not isinstance(failure, Violation):
                 self._user_error = failure
+                raise SearchStopped
+            self._raised[failure.kind] = failure
+            session.passed_over.add(failure.kind)
+            if not session.trials.settings.has_baseline:
+                return
 
-    def _database(self, *, fault_free: bool) -> ExampleDatabase | None:
+    def _database(self, stage: str) -> ExampleDatabase | None:
         if self._how.database is None:
             return None
-        stage = "no faults:" if fault_free else f"{self._session.trials.settings.level}:"
-        return _StageDatabase(self._how.database, stage, keeps_earlier=bool(self._raised))
+        # A saved example may show a problem that is known by now, and so passed over.
+        return _StageDatabase(self._how.database, stage, keeps_earlier=bool(self._session.passed_over))
 
     def _shrink(self) -> list[Violation]:
         """Return a violation of each kind to report, and shrink its example."""
         session = self._session
-        violations = dict(self._raised)
-        for kind, trial in session.seen.items():
-            violations.setdefault(kind, Violation(trial, kind))
+        session.found.clear()
+        session.omitted.clear()
+        seen = session.level.seen
+        violations = {kind: self._raised.get(kind) or Violation(trial, kind) for kind, trial in seen.items()}
         if session.stops_at_first and violations:
             first = min(violations, key=lambda kind: not is_specific(kind.problem))
             session.omitted.update(violations.keys() - {first})
@@ -274,35 +251,50 @@ class _Search:
             session.shrink(violation)
         return list(violations.values())
 
+    def _move_down(self) -> bool:
+        """Report a lower level if a shrunk example fails there too. Return whether one does."""
+        session = self._session
+        for lower in session.levels[: session.levels.index(session.level)]:
+            for example in session.found.values():
+                script, trials = example.script, lower.trials
+                if len(example.plan) <= trials.settings.faults:
+                    history = run_if_possible(trials, script, example.plan, trials.fault_free(script))
+                    if history is not None and (trial := trials.judged(history)).problems:
+                        session.count_at(lower, trial)
+            if lower.seen:
+                session.level = lower
+                return True
+        return False
+
     def _add_notes(self) -> None:
         session = self._session
         for text, gap in session.unmodelled_gaps():
             session.trials.runner.note(text, gap)
-        level = session.trials.settings.level
-        if session.seen and len(session.levels) > 1:
-            levels = [trials.settings.level for trials in session.levels]
-            session.notices.append(note(failed_level_note(levels, level)))
+        if session.level.seen and len(session.levels) > 1:
+            names = [level.name for level in session.levels]
+            passed = [level.name for level in session.levels if level.is_searched and not level.seen]
+            session.notices.append(note(failed_level_note(names, session.level.name, passed)))
         if self._user_error is not None:
-            session.notices.append(
-                note(f"the search stopped early, at level {level}, because a rule or an invariant failed")
-            )
-        elif self._is_over:
+            session.notices.append(note("the search stopped early, because a rule or an invariant failed"))
+        elif session.stops_at_first and session.level.has_specific_problem:
             why = "fail-fast is on" if session.trials.settings.fail_fast else "report_multiple_bugs is off"
             session.notices.append(note(f"the search stopped early, at the first problem, because {why}"))
-        elif Phase.generate in self._how.phases:
+        elif Phase.generate in self._how.phases and (session.has_tried_tools or session.is_complete):
             session.note_untested()
-        if session.is_cut_short and not session.runs.runs_left and not session.seen:
+        if session.budget.is_used_up and not session.level.seen:
             text = "the budget was used up before the search was complete. Raise runs or seconds"
             session.trials.runner.note(text, "budget used up")
 
 
-def _reactions_of(machine: type[AgentRules]) -> Reactions:
+def reactions_of(machine: type[AgentRules], routes: Routes) -> Reactions:
+    """Return what the model may do, by the rules of a machine and by what its agent can notice."""
+
     def has(rule: str) -> bool:
         return getattr(machine, rule, None) is not None
 
     return Reactions(
         calls_any_tool=machine.call_tool is AgentRules.call_tool,  # or else its own rule decides
-        gives_up=has("give_up"),
+        gives_up=has("give_up") and routes.heeds_giving_up,
         finishes=has("finish"),
         retries=has("retry_failed_call"),
         repeats=has("repeat_call"),
@@ -315,9 +307,6 @@ def _run_hypothesis(machine: type[AgentRules], session: Session, how: settings) 
     try:
         with independent_examples():
             run_state_machine_as_test(machine, settings=how)
-    except BudgetUsedUp:
-        session.is_cut_short = True
-        return None
     except SearchEnded as ended:
         if isinstance(ended.error, Violation):
             return ended.error
@@ -333,5 +322,5 @@ def _run_hypothesis(machine: type[AgentRules], session: Session, how: settings) 
     except Exception as error:  # noqa: BLE001  # the caller raises it, together with earlier failures
         return error
     finally:
-        session.abandon_run()
+        session.end_examples()
     return None

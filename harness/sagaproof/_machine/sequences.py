@@ -5,17 +5,23 @@ points at which `grid.py` then injects faults.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from itertools import takewhile
 from typing import Any, Final
 
 from sagaproof._machine.arguments import UNKNOWN, ResultField, Signature
-from sagaproof._machine.live_run import LiveRun
-from sagaproof._machine.reactions import Reactions
+from sagaproof._machine.live_run import LiveRun, MadeCall
+from sagaproof._machine.run_script import ScriptRuns
 from sagaproof._machine.session import Session
+from sagaproof._model.event import Called, ToolRequested
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
-from sagaproof._model.script import ToolCall
+from sagaproof._model.script import Script, ToolCall
+from sagaproof._run.agent import MissingField
 
 _STACK_MAX: Final = 8
+_SCRIPT_MAX: Final = 16
+_SUPPLIERS_MAX: Final = 2
 _STACK_WITHOUT_ROLLBACK: Final = 1
 """Deeper stacks are slow, and pay off only once the agent has shown a rollback."""
 
@@ -26,14 +32,17 @@ class Sequences:
     If the model may give up, it does so at the end of the runs that are meant to be unwound.
     """
 
-    def __init__(self, session: Session, reactions: Reactions) -> None:
+    def __init__(self, session: Session) -> None:
+        vocabulary = session.vocabulary
         self._session = session
-        self._gives_up, self._retries = reactions.gives_up, reactions.retries
+        # An agent that sends its calls only at the end would never show them.
+        self._gives_up = session.reactions.gives_up and not vocabulary.deferred
         self._steps: list[str] = []
         """The reversible writes that have succeeded, and the reads that they need, in order."""
         self._pivots: list[str] = []
+        self._suppliers: dict[str, list[str]] = {}
+        """For each tool, the steps whose result has an id that it may take."""
         self._has_deep_stacks = False
-        vocabulary = session.vocabulary
         self._tools = [tool for tool in vocabulary.tools if tool not in vocabulary.routes.handoffs]
 
     def stacks(self) -> Iterator[History]:
@@ -42,7 +51,8 @@ class Sequences:
         The stack of writes begins anew when the agent's turn limit or its handoffs leave no way to go on.
         """
         session = self._session
-        self._steps, self._pivots, self._has_deep_stacks = [], [], session.has_rollback
+        self._steps, self._pivots, self._suppliers = [], [], {}
+        self._has_deep_stacks = session.has_rollback
         depth = _STACK_MAX if session.has_rollback else _STACK_WITHOUT_ROLLBACK
         stack: list[str] = []
         waiting = self._tools
@@ -52,11 +62,13 @@ class Sequences:
                 below = stack[-depth:]
                 run = _run_of(session, below)
                 call = call_towards(session, run, tool)
-                if call is None and below:
+                if below and (call is None or not run.is_running):
                     run, below = session.start_run(), []
                     call = call_towards(session, run, tool)
                 has_succeeded = call is not None and run.is_running and not run.progress.failed
                 is_needed = call is not None and _is_needed_later(session, run, call)
+                if has_succeeded and had_effect(run, call):
+                    self._note_supplier(run.made()[-1])
                 history = _ended(session, run, gives_up=self._gives_up)
                 yield history
                 if _has_pivot(history) and tool not in self._pivots:
@@ -69,16 +81,87 @@ class Sequences:
                     self._steps.append(tool)
             waiting = postponed if has_grown else []
 
-    def writes_between_steps(self) -> Iterator[History]:
-        """Call each write tool with a step before it and one after it."""
-        return self._between_steps([*self._steps, *self._pivots])
+    def _note_supplier(self, made: MadeCall) -> None:
+        for tool in self._tools:
+            suppliers = self._suppliers.setdefault(tool, [])
+            if tool != made.tool and made.tool not in suppliers and len(suppliers) < _SUPPLIERS_MAX:
+                suppliers += [made.tool] if self._session.choices.ids_from(made, tool) else []
 
-    def others_between_steps(self) -> Iterator[History]:
-        """Do the same with the reads, and with the tools that have had no effect."""
-        return self._between_steps([one for one in self._tools if one not in (*self._steps, *self._pivots)])
+    def scripted(self) -> Iterator[History]:
+        """Play the user's scripts, to the end."""
+        vocabulary = self._session.vocabulary
+        for script in vocabulary.scripts:
+            if all(call.tool in vocabulary.tools for call in script.every_call()):
+                with suppress(MissingField):  # it may need a fault, or the set-up of another test
+                    yield self._session.runs.fault_free(Script("found", script.calls))
 
-    def _between_steps(self, tools: Sequence[str]) -> Iterator[History]:
-        for tool in tools if self._steps else ():
+    def all_steps(self) -> Iterator[History]:
+        """Call all steps in one script, and then in the opposite order. Each is once before another."""
+        steps, size = self._steps * (2 if len(self._steps) == 1 else 1), max(2, self._turns(_SCRIPT_MAX))
+        for tools in (steps, steps[::-1]) if len(self._steps) > 1 else (steps,):
+            for start in range(0, len(tools) - 1, size - 1):
+                yield self._run_of_working(tools[start : start + size])
+
+    def around_pivots(self) -> Iterator[History]:
+        """Call each pivot after the steps, and then with one of them after it."""
+        *earlier, last = self._steps * (2 if len(self._steps) == 1 else 1) or [""]
+        for pivot in self._pivots if earlier else ():
+            yield self._run_of_working([*self._steps, pivot][-self._turns(_STACK_MAX + 1) :])
+            yield self._run([*earlier, pivot, last][-self._turns(_STACK_MAX + 1) :], gives_up=False)
+
+    def dependent_steps(self) -> Iterator[History]:
+        """Call a tool with the id that a step has returned, as `book_seat` after `book_flight`."""
+        session = self._session
+        for tool, suppliers in self._suppliers.items():
+            for supplier in suppliers if tool in self._steps else ():
+                run = _run_of(session, [supplier])
+                ids = session.choices.ids_from(run.made()[-1], tool) if run.made() else {}
+                call_towards(session, run, tool, ids)
+                yield self._before_failure(run, supplier, tool)
+
+    def twice(self) -> Iterator[History]:
+        """Call each write tool again, with another value for one argument after the other.
+
+        An update then gets its first value again. An agent that knows a repetition by its arguments skips it.
+        """
+        session = self._session
+        for tool in (*self._steps, *self._pivots) if session.reactions.varies_arguments else ():
+            for name in session.vocabulary.tools[tool]:
+                run = session.start_run()
+                first = call_towards(session, run, tool)
+                other = None if first is None else session.choices.with_other_value(first, name, run)
+                if first is None or other is None:
+                    session.abandon_run()
+                    continue
+                is_update = session.reactions.repeats and name in _new_values(first, session.trials)
+                for args in (other, first.args)[: 1 + is_update]:
+                    if not run.progress.failed and run.can_call(tool) and run.reach(tool):
+                        run.take_turn(run.draft.new_call(tool, dict(args)))
+                yield self._before_failure(run, tool)
+
+    def _before_failure(self, run: LiveRun, *tools: str) -> History:
+        """Finish a run. If only a failure starts a rollback, first add another step, which can then fail."""
+        session = self._session
+        if session.has_rollback and not session.reactions.gives_up and not run.progress.failed:
+            others = [tool for tool in (*self._steps, *self._pivots) if tool not in tools]
+            call_towards(session, run, (others or tools)[0])
+        return _ended(session, run, gives_up=False)
+
+    def _turns(self, wanted: int) -> int:
+        return min(wanted, self._session.vocabulary.routes.turns_max or wanted)
+
+    def _run_of_working(self, tools: Sequence[str]) -> History:
+        """Call tools and finish. Leave out any that is refused at its place, which may end the task."""
+        run = self._session.start_run()
+        for number, tool in enumerate(tools):
+            call_towards(self._session, run, tool)
+            if len(tools) > 2 and number < len(tools) - 1 and (run.progress.failed or not run.is_running):
+                return self._run_of_working([*tools[:number], *tools[number + 1 :]])
+        return _ended(self._session, run, gives_up=False)
+
+    def between_steps(self) -> Iterator[History]:
+        """Call each tool with a step before it and one after it."""
+        for tool in self._tools if self._steps else ():
             yield self._run([self._neighbour(tool, -1), tool, self._neighbour(tool, 1)], gives_up=False)
 
     def unwound(self) -> Iterator[History]:
@@ -96,11 +179,10 @@ class Sequences:
 
         An agent with only one or two steps repeats them, since it takes two compensations to see an order.
         """
-        turns_max = self._session.vocabulary.routes.turns_max or _STACK_MAX + 1
         for tool in self._tools if self._steps else ():
             others = len(self._steps) - (tool in self._steps)
             tools = [tool]
-            for _ in range(min(max(others, 2), _STACK_MAX, turns_max - 1)):
+            for _ in range(min(max(others, 2), self._turns(_STACK_MAX + 1) - 1)):
                 tools.insert(0, self._neighbour(tools[0], -1))
             yield self._run(tools, gives_up=self._gives_up)
 
@@ -139,28 +221,13 @@ class Sequences:
         run = _run_of(session, [self._neighbour(tools[-1], -1)] if self._steps else [])
         for tool in tools:
             call_towards(session, run, tool, invalid.get(tool))
-        if self._retries and (failed := run.failed_call) is not None and run.can_call(failed.tool):
+        if (
+            session.reactions.retries
+            and (failed := run.failed_call) is not None
+            and run.can_call(failed.tool)
+        ):
             run.retry(run.draft.new_call(failed.tool, failed.args, tolerant=True))
         return _ended(session, run, gives_up=self._gives_up)
-
-    def repeated_values(self) -> Iterator[History]:
-        """Let each tool that updates an object set a value, then another, and then the first one again.
-
-        An agent that recognizes a repetition by its arguments skips the third call. Chance rarely makes it.
-        """
-        session = self._session
-        for tool, arguments in session.updating_tools.items():
-            for name in arguments:
-                run = session.start_run()
-                first = call_towards(session, run, tool)
-                other = None if first is None else session.choices.with_other_value(first, name, run)
-                if first is None or other is None:
-                    session.abandon_run()
-                    continue
-                for args in (other, first.args):
-                    if not run.progress.failed and run.can_call(tool) and run.reach(tool):
-                        run.take_turn(run.draft.new_call(tool, dict(args)))
-                yield _ended(session, run, gives_up=False)
 
     def _neighbour(self, tool: str, offset: int) -> str:
         """Return the step before or after a tool. The last one precedes the first, and every other tool."""
@@ -181,6 +248,15 @@ def _unknown_id(signature: Signature) -> dict[str, Any]:
     return {}
 
 
+def _new_values(call: ToolCall, trials: ScriptRuns) -> list[str]:
+    """If the call that a run has just made updates an object, return its arguments that do not name that."""
+    state = trials.runner.world.state
+    events = takewhile(lambda event: not isinstance(event, ToolRequested), reversed(state.log))
+    sent = ((one, state.operations[one.point.operation]) for one in events if isinstance(one, Called))
+    objects = {str(one.args.get(operation.ref or "")) for one, operation in sent if operation.is_update}
+    return [name for name, value in call.args.items() if objects and str(value) not in objects]
+
+
 def _run_of(session: Session, tools: Sequence[str]) -> LiveRun:
     run = session.start_run()
     for tool in tools:
@@ -190,7 +266,7 @@ def _run_of(session: Session, tools: Sequence[str]) -> LiveRun:
 
 def _ended(session: Session, run: LiveRun, *, gives_up: bool) -> History:
     run.end(gives_up=gives_up or run.progress.failed)
-    return session.end_run()
+    return session.runs.keep(session.end_run())
 
 
 def call_towards(
@@ -221,7 +297,7 @@ def had_effect(run: LiveRun, call: ToolCall | None) -> bool:
 
 def _is_needed_later(session: Session, run: LiveRun, call: ToolCall) -> bool:
     """Return whether a call belongs on the stack: it had an effect, or a script passes its result on."""
-    if had_effect(run, call):
+    if had_effect(run, call) or call.tool in session.vocabulary.deferred:
         return True
     arguments = (
         argument for signature in session.vocabulary.tools.values() for argument in signature.values()

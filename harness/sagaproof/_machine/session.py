@@ -1,18 +1,23 @@
 """The state that all examples of one machine share: their runs, their statistics and their failures."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from math import inf
 from typing import Final
+from weakref import WeakSet
 
 from hypothesis import currently_in_test_context, event
 
-from sagaproof._checks.analysis.agent_steps import can_roll_back
 from sagaproof._checks.mistakes import is_specific
+from sagaproof._machine.budget import Budget, SearchStopped
 from sagaproof._machine.choices import Choices
 from sagaproof._machine.disputed_hints import disputed_hints
+from sagaproof._machine.judged_rules import FAILED_UNDO, ORDER, PIVOT, JudgedRules
+from sagaproof._machine.level_results import LevelResults
 from sagaproof._machine.live_run import LiveRun
 from sagaproof._machine.open_cells import OpenCells
-from sagaproof._machine.run_script import Kind, ScriptRun, ScriptRuns, can_be_judged, kind_of
+from sagaproof._machine.reactions import Reactions
+from sagaproof._machine.run_script import Kind, Place, ScriptRun, ScriptRuns, can_be_judged, kind_of
 from sagaproof._machine.shrinking import run_if_possible, shrunk
 from sagaproof._machine.statistics import Tables, ToolCount
 from sagaproof._machine.systematic_runs import SystematicRuns
@@ -21,6 +26,7 @@ from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._model.history import History
 from sagaproof._model.notice import Notice, note
 from sagaproof._model.plan import EMPTY, Injection, Plan
+from sagaproof._model.point import Phase
 from sagaproof._model.script import Script
 from sagaproof._model.updates.judge import judged
 from sagaproof._problems.cause import Cause
@@ -31,6 +37,9 @@ from sagaproof._search.candidates import cells_of
 from sagaproof._search.coverage import Coverage
 from sagaproof._search.explorer import Progress
 from sagaproof.errors import SagaproofError
+
+_RUNS_OF_A_FAILURE: Final = 300
+"""A failing machine goes on until it has judged this many runs, which takes seconds and shows more problems."""
 
 _STALL_MAX: Final = 20
 """Shrinking ends after this many attempts that fail to improve a replayable script and plan. Hypothesis
@@ -53,10 +62,6 @@ class SearchEnded(BaseException):
         self.error = error
 
 
-class BudgetUsedUp(BaseException):
-    """Ends the examples of Hypothesis."""
-
-
 @dataclass(slots=True)
 class Promotion:
     """`scripts` out of `of` were explored in `runs` runs, and `left` single faults were not tried."""
@@ -71,111 +76,126 @@ class Session:
     """Starts and judges the examples of one machine.
 
     Hypothesis searches for one kind of failure at a time. From the first failure of a search until
-    `begin_search`, examples are attempts to shrink it: they are not counted, and fail only with that kind.
+    `end_examples`, examples are attempts to shrink it: they are not counted, and fail only with that kind.
+
+    Each run is judged at the machine's own level. It also counts for the lower levels that have its faults,
+    and the lowest level with a problem is reported.
 
     Attributes:
-        levels: The runs of each level to search, lowest first. The last is the machine's own.
-        trials: The runs of the current level, which in the end is the one that is reported.
-        runs: Makes the runs of the grid, for all levels.
-        cells: The cells of this level that are still open.
-        unexplained: The examples whose faults have together led to a new row of the grid.
-        is_cut_short: Whether runs that were due at this level have been left out.
+        levels: The results of each level, lowest first. The last is the machine's own.
+        level: The level that is reported. It is the machine's own until the search has ended.
+        runs: Makes the systematic runs.
+        runs_due: How many runs are queued, and how many examples are still to be drawn.
+        cells: The cells that are still open.
+        unexplained: The examples whose faults have together led to a new row of the grid, with their level.
+        is_complete: Whether the search has made all its runs.
+        has_called_tools: Whether it has called each tool.
+        has_tried_rules: Whether it has made the runs for the three rules.
+        has_tried_tools: Whether it has made those for the table of tools too.
         stops_at_first: Whether the search ends with the first specific problem.
         has_rollback: Whether the agent offers `give_up`, or has compensated anything in any run.
-        seen: The first example of each kind that any counted run of this level has shown.
         found: The shrunk trial of each kind that is reported.
-        first: The number of the example, from 1, that first showed each kind.
         passed_over: The kinds that no longer fail an example.
         omitted: The kinds that were seen, but are not reported because the search stops at the first.
         promoted: The scripts that were the first examples to have a fault in a cell.
         unmodelled: The requests that a dialect lacks. Their runs are neither judged nor counted.
         tools: The answers about each tool that has had an effect in its systematic run.
-        updating_tools: Those of them that update an object, with the arguments that may hold the new value.
-        table_runs: The runs behind the answers. They are made once, and judged at each level.
-        has_judged_table: Whether this level has judged them.
-        unjudged: Further runs of each tool, whose faults may belong to a higher level than the first.
-        notices: Where the search stopped, and the compensations that never ran. None fails the machine.
-        on_problem: Is called when a level first shows a kind of problem, long before the search ends.
-        on_progress: Is called after each run of the grid and each example.
+        notices: Where the search stopped, and the compensations that never ran.
+        on_problem: Is called with each new kind of problem, long before the search ends.
+        on_news: Is called with a line about what has passed.
     """
 
-    def __init__(self, levels: Sequence[ScriptRuns], vocabulary: Vocabulary) -> None:
-        self.levels = levels
+    def __init__(
+        self,
+        levels: Sequence[ScriptRuns],
+        vocabulary: Vocabulary,
+        reactions: Reactions,
+        budget: Budget,
+        *,
+        has_independent: bool,
+    ) -> None:
+        trials = levels[-1]
+        self.levels = [LevelResults(one) for one in levels]
+        self.level = self._drawing = self.levels[-1]
         self.vocabulary = vocabulary
-        self.runs = SystematicRuns(levels[-1])
-        self.begin_level(levels[-1])
-        trials = self.trials
+        self.reactions = reactions
+        self.budget = budget
+        self.choices = Choices(vocabulary, trials)
+        self.runs = SystematicRuns(trials, budget, self._before_run)
+        self.cells = OpenCells(self.levels)
+        self.unexplained: list[tuple[History, int]] = []
         self.unmodelled = UnmodelledRequests(trials.runner.world.state)
         trials.runner.unmodelled = self.unmodelled
         self.plays_model = bool(getattr(trials.subject.driver, "plays_model", False))
         self.tables = Tables(
             write_tools={tool: ToolCount() for tool in vocabulary.write_tools},
+            tools_with_effect=set(vocabulary.deferred),
             application_calls=vocabulary.routes.application_calls,
         )
-        self.tools: dict[str, ToolAnswers] = {}
-        self.updating_tools: dict[str, list[str]] = {}
-        self.table_runs: list[History] = []
-        self.unjudged: list[tuple[Script, Injection]] = []
-        self.notices: list[Notice] = []
-        self.on_problem: Callable[[Cause], None] = lambda _cause: None
-        self.on_progress: Callable[[Progress], None] = lambda _progress: None
-        self.stops_at_first = self.has_rollback = False
-        self.promotion: Promotion | None = None
-        self.runs_started = 0
-        self._is_fault_free = self._only_counts = False
-        self._is_shrinking = False
-        self._smallest: Violation | None = None
-        self._stalled = 0
-        self._run: LiveRun | None = None
-        self._tools_used: set[str] = set()
-        self._has_give_up = False
-        self._examples_left = 0
-
-    def begin_level(self, trials: ScriptRuns) -> None:
-        """Search at one of the `levels`. What was found or tried at another does not count for it."""
-        self.trials = trials
-        self.choices = Choices(self.vocabulary, trials)
-        self.runs.keeps_faulted_runs = trials is not self.levels[-1]
-        self.cells = OpenCells(trials)
-        self.unexplained: list[History] = []
-        self.is_cut_short = False
         self.coverage = Coverage()
-        self.seen: dict[Kind, ScriptRun] = {}
-        self._by_cause: dict[Cause, ScriptRun] = {}
+        self.rules = JudgedRules(has_free_order=has_independent or bool(trials.settings.best_effort))
+        self.tools: dict[str, ToolAnswers] = {}
+        self.notices: list[Notice] = []
         self.found: dict[Kind, ScriptRun] = {}
-        self.first: dict[Kind, int] = {}
         self.passed_over: set[Kind] = set()
         self.omitted: set[Kind] = set()
         self.promoted: dict[str, Script] = {}
-        self.has_judged_table = False
+        self.promotion: Promotion | None = None
+        self.on_problem: Callable[[Cause], None] = lambda _cause: None
+        self.on_news: Callable[[str], None] = lambda _line: None
+        self.is_searching = self.is_complete = self.has_tried_rules = self.has_tried_tools = False
+        self.stops_at_first = self.has_called_tools = False
+        self.has_rollback = vocabulary.routes.has_give_up
+        self.runs_started = self.runs_due = 0
+        self._is_fault_free = self._only_counts = self._is_shrinking = False
+        self._smallest: Violation | None = None
+        self._stalled = self._runs_judged = 0
+        self._last_run = inf
+        self._run: LiveRun | None = None
+        self._usual: History | None = None
+        """The fault-free run of the last example that had a fault."""
+        self._tools_sampled: set[str] = set()
         self._cells: set[object] = set()
-        self._counted: set[History] = set()
+        self._counted: WeakSet[History] = WeakSet()
 
     @property
-    def has_specific_problem(self) -> bool:
-        """Whether this level has shown a problem at which the search may stop."""
-        return _has_specific(self.seen)
+    def trials(self) -> ScriptRuns:
+        """The runs of the level that is reported."""
+        return self.level.trials
 
     @property
-    def is_over(self) -> bool:
-        """Whether the search ends at once, because it stops at the first problem and has one."""
-        return self.stops_at_first and self.has_specific_problem
+    def failing(self) -> LevelResults | None:
+        """The lowest level that has a problem."""
+        return next((level for level in self.levels if level.seen), None)
 
-    def report_progress(self, faults: int, runs_left: int) -> None:
-        """Pass on that `runs_left` runs with this many faults are due."""
-        self.on_progress(Progress(faults, self.runs.count, runs_left, len(self.seen)))
+    def _before_run(self) -> None:
+        """Raise `SearchStopped` if the search knows enough, or its budget is used up."""
+        if not self.is_searching or self._is_shrinking:
+            return
+        if self.stops_at_first and any(level.has_specific_problem for level in self.levels):
+            raise SearchStopped
+        if self.has_tried_tools and self._runs_judged >= self._last_run:
+            raise SearchStopped
+        self.budget.allow_run()
 
-    def begin_search(self, examples: int = 0, *, fault_free: bool = False, only_counts: bool = False) -> None:
-        """Count examples again. Unless it `only_counts`, fail for any kind that is not passed over."""
-        self._examples_left = examples
-        self._is_shrinking, self._smallest = False, None
+    def begin_examples(self, level: int, *, fault_free: bool = False, only_counts: bool = False) -> None:
+        """Draw the faults of a level. Unless it `only_counts`, fail for any kind that is not passed over."""
+        self._drawing = self.levels[level]
+        self.choices = Choices(self.vocabulary, self._drawing.trials)
         self._is_fault_free, self._only_counts = fault_free, only_counts
+
+    def end_examples(self) -> None:
+        """Return to systematic runs."""
+        self.abandon_run()
+        self._is_shrinking, self._smallest = False, None
+        self._drawing, self._is_fault_free = self.levels[-1], False
 
     def start_run(self) -> LiveRun:
         """Start the run of the next example."""
         self.abandon_run()
+        self._before_run()
         self.runs_started += 1
-        self._run = LiveRun(self.trials, self.vocabulary.routes, fault_free=self._is_fault_free)
+        self._run = LiveRun(self._drawing.trials, self.vocabulary.routes, fault_free=self._is_fault_free)
         return self._run
 
     def abandon_run(self, failure: BaseException | None = None) -> None:
@@ -196,7 +216,9 @@ class Session:
             return
         has_faults = bool(self.trials.runner.world.gate.plan)
         try:
-            trial = self.trials.judged(self.end_run())
+            history = self.end_run()
+            self.watch(history.script)
+            trial = self.trials.judged(history)
         except MissingField:
             if not has_faults:
                 raise
@@ -213,10 +235,9 @@ class Session:
         known = self._smallest
         kind = self._failing_kind(trial)
         if kind is None:
-            if not self._is_shrinking and not self.runs.runs_left:
-                raise BudgetUsedUp
             self._stalled += 1
-            if known is not None and self._stalled == _STALL_MAX and self.replayed(known) is not None:
+            is_stalled = self._stalled == _STALL_MAX or self.budget.is_out_of_time
+            if known is not None and is_stalled and self.replayed(known) is not None:
                 raise SearchEnded(known)
             return
         if known is None or (known.trial.script, known.trial.plan) != (trial.script, trial.plan):
@@ -237,6 +258,11 @@ class Session:
             )
         return self._compared(history)
 
+    def watch(self, script: Script) -> None:
+        """Watch the new tools of a script for writes that bypass the interceptors. That run is slow."""
+        if not self.trials.has_watched(script):
+            self.trials.fault_free(script)
+
     def _failing_kind(self, trial: ScriptRun) -> Kind | None:
         """Return the kind of problem with which an example fails the current search."""
         if self._only_counts:
@@ -255,87 +281,104 @@ class Session:
 
     def shrink(self, violation: Violation) -> None:
         """Add the smallest example of a violation to `found`, unless no script and plan reproduce it."""
-        kind = violation.kind
-        examples = [violation.trial, *(trial for trial in self._by_cause.values() if kind in trial.problems)]
-        examples.sort(key=lambda example: (self._is_symptom(example, kind), example.rank(kind)))
+        kind, is_symptom = violation.kind, self.level.is_symptom
+        examples = [violation.trial, *(one for one in self.level.by_cause.values() if kind in one.problems)]
+        examples.sort(key=lambda example: (is_symptom(example, kind), example.rank(kind)))
         trial = next(filter(None, (self.replayed(Violation(example, kind)) for example in examples)), None)
         if trial is None:
             return
-        is_worst, is_symptom = kind_of(trial) == kind, self._is_symptom(trial, kind)
+        is_worst, was_symptom = kind_of(trial) == kind, is_symptom(trial, kind)
 
         def fails(smaller: ScriptRun) -> bool:
-            if not is_symptom and self._is_symptom(smaller, kind):
+            if not was_symptom and is_symptom(smaller, kind):
                 return False
             # A worse problem in the same run would take over its regression test.
             return kind_of(smaller) == kind if is_worst else kind in smaller.problems
 
-        self.found[kind] = shrunk(self.trials, trial, fails)
-
-    def _is_symptom(self, trial: ScriptRun, kind: Kind) -> bool:
-        """Return whether the report would file this example under another mistake at the same step."""
-        accepts = self.trials.settings.accepts
-        known = {(cause.mistake, cause.step) for cause in self._by_cause if not accepts(cause)}
-        return all(
-            any((deeper, cause.step) in known for deeper in cause.unless)
-            for cause in self.trials.settings.to_report(*trial.causes)
-            if cause.mistake == kind.problem
+        self.found[kind] = shrunk(
+            self.trials, trial, fails, self.budget, gives_up=self.vocabulary.routes.heeds_giving_up
         )
 
-    def failing_below(self) -> tuple[ScriptRuns, ScriptRun] | None:
-        """Return the lowest level below this one at which a shrunk example fails too, with its run there."""
-        for lower in self.levels[: self.levels.index(self.trials)]:
-            for example in self.found.values():
-                if len(example.plan) > lower.settings.faults:
-                    continue
-                history = run_if_possible(
-                    lower, example.script, example.plan, lower.fault_free(example.script)
-                )
-                if history is not None and _has_specific((trial := lower.judged(history)).problems):
-                    return lower, trial
-        return None
-
     def run_if_possible(self, script: Script, plan: Plan) -> History | None:
-        """Run a plan, unless the script lacks one of its points or the budget is used up."""
-        if not self.runs.runs_left:
-            self.is_cut_short = True
-            return None
+        """Run a plan, unless the script lacks one of its points."""
+        self._before_run()
         return run_if_possible(self.trials, script, plan, self.runs.fault_free(script))
 
+    def places(self, history: History) -> list[Place]:
+        """Return the points of a run that can get a fault, however many its plan has."""
+        return self.trials.places(history) if self.trials.settings.faults and not history.is_aborted else []
+
+    def level_of(self, history: History, injection: Injection) -> int:
+        """Return the lowest level that adds a fault to a run."""
+        for number, trials in enumerate(level.trials for level in self.levels[:-1]):
+            if trials.settings.faults and any(
+                trials.allows(injection, one) for one in trials.places(history)
+            ):
+                return number
+        return len(self.levels) - 1
+
+    def count_alone(self, history: History) -> None:
+        """Count a systematic run with at most one fault."""
+        levels = [self.level_of(self.runs.fault_free(history.script), one) for one in history.plan]
+        self.count_systematic(history, max(levels, default=0))
+
     def count_systematic(
-        self, history: History, *, is_generated: bool = False, fails_last_call: bool = False
+        self, history: History, level: int = 0, *, is_generated: bool = False, fails_last_call: bool = False
     ) -> None:
         """Judge and count a run that Hypothesis did not make, and open the cells that it reaches.
 
-        It `is_generated` if its script goes back to an example.
+        `level` is the lowest that has its faults. It `is_generated` if other scripts should be preferred.
         """
         if not can_be_judged(history):
             return
-        trial = self.trials.judged(history)
-        if history not in self._counted:
-            self._count_run(trial, {})
-        if not history.plan:  # the grid may ask for it again, as the start of another cell
+        trial = ScriptRun.unjudged(history)
+        if history not in self._counted:  # the grid may ask for it again, as the start of another cell
             self._counted.add(history)
-        self._open_cells(trial, is_generated=is_generated, fails_last_call=fails_last_call)
+            trial = self.trials.judged(history)
+            self._count_run(trial, level, {})
+        self._open_cells(trial, level, is_generated=is_generated, fails_last_call=fails_last_call)
 
-    def _open_cells(self, trial: ScriptRun, *, is_generated: bool, fails_last_call: bool = False) -> None:
-        """As in `@explore`, a plan that fails below level strict gets no further fault."""
-        settings = self.trials.settings
-        skips_failing = settings.profile.is_lenient and not settings.has_baseline
-        if skips_failing and trial.plan and _has_specific(trial.problems):
-            self.is_cut_short = True
-            return
-        self.cells.add(trial, is_generated=is_generated, fails_last_call=fails_last_call)
+    def _open_cells(
+        self, trial: ScriptRun, level: int, *, is_generated: bool, fails_last_call: bool = False
+    ) -> None:
+        """A plan that fails gets no further fault, unless a baseline needs all problems."""
+        has_failed = trial.plan and any(is_specific(kind.problem) for kind in trial.problems)
+        if not has_failed or self.trials.settings.has_baseline:
+            self.cells.add(trial, level, is_generated=is_generated, fails_last_call=fails_last_call)
 
     def conclude(self) -> None:
-        """Finish the campaign of the level at which the search has ended."""
+        """Finish the campaign of the level that is reported."""
         unfinished = ""
         if not self.trials.settings.faults:
             unfinished = "no faults were requested (faults=0)"
-        elif self.cells or self.is_cut_short:
-            unfinished = "the search stopped at a problem" if self.seen else "the search ended early"
-            unfinished = unfinished if self.runs.runs_left else "the budget ran out"
-        reach = Reach(frozenset(self.cells.possible), unfinished)
+        elif self.budget.is_used_up:
+            unfinished = "the budget ran out"
+        elif self.failing is not None and not (self.is_complete and self.trials.settings.has_baseline):
+            unfinished = "the search stopped at a problem"
+        elif not self.is_complete:
+            unfinished = "the search ended early"
+        reach = Reach(frozenset(self.level.possible), unfinished, self.has_tried_tools or self.is_complete)
         self.trials.conclude(self.found, {kind.problem for kind in self.omitted}, reach)
+
+    def unjudged_rules(self) -> dict[str, str]:
+        """Return the checks of the three rules that should have been judged and were not, with the reason."""
+        rules, vocabulary = self.rules, self.vocabulary
+        can_fail_undos = any(where.phase is Phase.UNDO for where, _ in self.level.possible)
+        reasons = dict(rules.missed(can_fail_undos=can_fail_undos, declared_pivots=vocabulary.irreversible))
+        if self.budget.is_used_up and not self.has_tried_rules:
+            has_no_pivot = self.has_called_tools and not (rules.pivots or vocabulary.irreversible)
+            due = (ORDER, FAILED_UNDO) if has_no_pivot else (ORDER, PIVOT, FAILED_UNDO)
+            reasons = {slug: "the budget was used up first" for slug in due if slug not in rules.judged}
+        applied = {check.slug for check in self.trials.subject.checks}
+        return {slug: reason for slug, reason in reasons.items() if slug in applied}
+
+    def progress(self) -> Progress:
+        """Return how far the search is. The runs of open cells reveal about as many further ones."""
+        expected = min(self.runs_due + 2 * len(self.cells), self.budget.runs_left)
+        problems = len(self.failing.seen) if self.failing else 0
+        return Progress(
+            0, self.budget.runs, self.runs_due, problems, expected, self.levels[-1].trials.settings
+        )
 
     def unmodelled_gaps(self) -> Iterator[tuple[str, str]]:
         """Yield the text and the name of a gap for each request that a dialect does not model."""
@@ -354,8 +397,8 @@ class Session:
             if tool not in self.unmodelled.by_tool:
                 self.trials.runner.note(f"the tool {tool} {text}", f"the tool {tool}")
         # Without `give_up`, no run needs to compensate the last request of a tool.
-        ignored = {"uncalled"} if self._has_give_up else {"uncalled", "uncompensated"}
-        gaps = self.coverage.gaps(declared)
+        ignored = {"uncalled"} if self.vocabulary.routes.has_give_up else {"uncalled", "uncompensated"}
+        gaps = self.coverage.gaps(declared) if self.is_complete else ()
         self.notices += [gap._replace(fails=False) for gap in gaps if gap.kind not in ignored]
         if unmarked := [name for name, tool in self.tools.items() if tool.omits_is_error]:
             text = "these tools return a failure without isError, so a client takes it for a result"
@@ -364,7 +407,9 @@ class Session:
     def tool_answers(self) -> tuple[ToolAnswers, ...]:
         """Return the answers about each write tool, also those that the systematic runs could not call."""
         vocabulary, tables = self.vocabulary, self.tables
-        names = dict.fromkeys([*self.tools, *tables.write_tools, *vocabulary.excluded_writes])
+        names = dict.fromkeys(
+            [*self.tools, *tables.write_tools, *vocabulary.deferred, *vocabulary.excluded_writes]
+        )
         # Shrunk examples are not counted, but they are shown, and the table must not contradict them.
         shown = Tables(application_calls=tables.application_calls)
         for trial in self.found.values():
@@ -373,6 +418,7 @@ class Session:
         return tuple(
             self.tools.get(name) or ToolAnswers(name, is_exercised=name in exercised)
             for name in sorted(names)
+            if name in exercised or name in self.tools or self.has_tried_tools or self.is_complete
         )
 
     def _compared(self, history: History) -> History:
@@ -381,43 +427,48 @@ class Session:
             return history
         script = history.script
         tools = {call.tool for call in script.every_call()}
-        if not tools <= self._tools_used:
-            # A new script name is sampled for fields that vary. That is separate from the first `fault_free`
-            # of a tool, which is watched for writes that bypass the interceptors and is several times slower.
-            self._tools_used |= tools
-            if self.trials.runner.has_observed_services:
-                self.runs.forget()
-                self.trials.run(replace(script, name=f"with {len(self._tools_used)} tools"), EMPTY, None)
-                return self.trials.of(script, history.plan).history
-            self.runs.fault_free(script)
-        if not history.plan:
-            history = judged(history, None)
-            history.twin = history
-            return history
-        return self.trials.runner.compared(history, self.runs.fault_free(script))
+        if self.trials.runner.has_observed_services and not tools <= self._tools_sampled:
+            # A new script name is sampled for fields that vary.
+            self._tools_sampled |= tools
+            self.runs.forget()
+            self.trials.run(replace(script, name=f"with {len(self._tools_sampled)} tools"), EMPTY, None)
+            self._usual = self.trials.fault_free(script)
+            return self.trials.run(script, history.plan, self._usual) if history.plan else self._usual
+        if history.plan:
+            self._usual = self.trials.fault_free(script)
+            return self.trials.runner.compared(history, self._usual)
+        history = judged(history, None)
+        history.twin = history
+        return history
 
-    def _count_run(self, trial: ScriptRun, rule_of: Mapping[str, str]) -> None:
-        self.trials.kept(trial)
+    def _count_run(self, trial: ScriptRun, level: int, rule_of: Mapping[str, str]) -> None:
+        history = trial.history
+        self._runs_judged += 1
         self.tables.count_trial(trial, rule_of)
-        self.coverage.add(trial.history)
-        self.notices += [one for one in disputed_hints(trial.history) if one not in self.notices]
-        self._has_give_up |= bool(trial.history.asked_at) and can_roll_back(trial.history)
-        self.has_rollback |= self._has_give_up or bool(trial.history.asked_at and trial.history.compensations)
-        for kind, (_, cause) in trial.problems.items():
-            if kind not in self.seen:
+        self.coverage.add(history)
+        self.rules.add(trial)
+        self.notices += [one for one in disputed_hints(history) if one not in self.notices]
+        self.has_rollback |= bool(history.asked_at and history.compensations)
+        for results in self.levels[level:]:
+            # The lower levels ask for less, so a run that passes needs no other verdict.
+            is_judged = results is self.level or not trial.violated
+            self.count_at(results, trial if is_judged else results.trials.judged(history))
+
+    def count_at(self, level: LevelResults, trial: ScriptRun) -> None:
+        """Count a run for one level, and tell the user of its problems unless a lower level has any."""
+        for cause in level.add(trial, self.tables.examples):
+            if level is self.failing:
                 self.on_problem(cause)
-            self.first.setdefault(kind, self.tables.examples)
-            self.seen.setdefault(kind, trial)
-        for cause in (one.alone for one in self.trials.settings.to_report(*trial.causes)):
-            kind = Kind(str(cause.mistake))
-            if cause not in self._by_cause or trial.rank(kind) < self._by_cause[cause].rank(kind):
-                self._by_cause[cause] = trial
+            if self._last_run == inf and not level.trials.settings.has_baseline:
+                # The same fault may show more at the other tools.
+                runs_min = _RUNS_OF_A_FAILURE if self.has_rollback else 0
+                self._last_run = max(runs_min, self._runs_judged + len(self.vocabulary.tools))
 
     def _count(self, trial: ScriptRun, rule_of: Mapping[str, str]) -> None:
-        self._count_run(trial, rule_of)
-        self._open_cells_of_example(trial)
-        self._examples_left = max(0, self._examples_left - 1)
-        self.report_progress(0 if self._is_fault_free else self.trials.settings.faults, self._examples_left)
+        level = self.levels.index(self._drawing)
+        self._count_run(trial, level, rule_of)
+        self._open_cells_of_example(trial, level)
+        self.runs_due = max(0, self.runs_due - 1)
         cells = cells_of(trial.history)
         if not self._cells.issuperset(cells):
             self._cells.update(cells)
@@ -427,17 +478,11 @@ class Session:
             for where, _ in cells:
                 event(f"fault at {where.operation}")
 
-    def _open_cells_of_example(self, trial: ScriptRun) -> None:
+    def _open_cells_of_example(self, trial: ScriptRun, level: int) -> None:
         """The points before a fault are also those of the run without it, where a fault can be added."""
-        if trial.plan:
-            fault_free = self.runs.fault_free(trial.script)
-            if not fault_free.is_aborted:
-                self.cells.add(ScriptRun.unjudged(fault_free), is_generated=True)
+        if trial.plan and self._usual is not None and not self._usual.is_aborted:
+            self.cells.add(ScriptRun.unjudged(self._usual), 0, is_generated=True)
         if len(trial.plan) > 1 and self.cells.has_new_row(trial.history):
-            self.unexplained.append(trial.history)
+            self.unexplained.append((trial.history, level))
         if len(trial.plan) < max(2, self.trials.settings.faults):
-            self._open_cells(trial, is_generated=True)
-
-
-def _has_specific(kinds: Iterable[Kind]) -> bool:
-    return any(is_specific(kind.problem) for kind in kinds)
+            self._open_cells(trial, level if trial.plan else 0, is_generated=True)

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Final
 
+from sagaproof._machine.budget import Budget
 from sagaproof._machine.references import is_whole
 from sagaproof._machine.run_script import ScriptRun, ScriptRuns, classes_by_point
 from sagaproof._model.history import History
@@ -20,53 +21,66 @@ _RUNS_MAX: Final = 3000
 Fails = Callable[[ScriptRun], bool]
 
 
-def shrunk(trials: ScriptRuns, trial: ScriptRun, fails: Fails) -> ScriptRun:
-    """Return the smallest trial found that `fails`, or the given one if no smaller one does."""
-    return _Shrinker(trials, fails).shrink(trial)
+def shrunk(
+    trials: ScriptRuns, trial: ScriptRun, fails: Fails, budget: Budget, *, gives_up: bool
+) -> ScriptRun:
+    """Return the smallest trial found that `fails`, or the given one if no smaller one does.
+
+    If the model `gives_up` without a failure, that may replace the end of the script.
+    """
+    return _Shrinker(trials, fails, budget, gives_up=gives_up).shrink(trial)
 
 
 class _Shrinker:
     """Each pass returns a smaller trial that still fails, or the very object that it was given."""
 
-    def __init__(self, trials: ScriptRuns, fails: Fails) -> None:
+    def __init__(self, trials: ScriptRuns, fails: Fails, budget: Budget, *, gives_up: bool) -> None:
         self._trials = trials
         self._fails = fails
+        self._budget = budget
+        self._gives_up = gives_up
         self._run_limit = trials.runs + _RUNS_MAX
+        self._fault_free_runs: dict[str, History] = {}
+        self._tried: set[tuple[str, Plan]] = set()
 
     def shrink(self, trial: ScriptRun) -> ScriptRun:
         # One pass can enable another, so repeat them until none makes progress.
-        while True:
+        while not self._is_over_budget:
             # Faults go first, because each candidate of the later passes takes one run for each fault.
             smaller = self._drop_faults(trial)
             smaller = self._give_up_early(smaller)
             smaller = self._simplify_script(smaller)
             smaller = self._simplify_fault(smaller)
             if smaller is trial:
-                return trial
+                break
             trial = smaller
+        return trial
 
     @property
     def _is_over_budget(self) -> bool:
-        return self._trials.runs > self._run_limit
+        return self._trials.runs > self._run_limit or self._budget.is_out_of_time
+
+    def _fault_free(self, script: Script) -> History:
+        if repr(script) not in self._fault_free_runs:
+            self._fault_free_runs[repr(script)] = self._trials.fault_free(script)
+        return self._fault_free_runs[repr(script)]
 
     def _drop_faults(self, trial: ScriptRun) -> ScriptRun:
         """Keep the smallest subset of the plan that fails by itself."""
-        fault_free = self._trials.fault_free(trial.script)
         for subset in trial.plan.proper_subsets():
-            smaller = self._try_plan(trial.script, subset, fault_free)
+            smaller = self._try_plan(trial.script, subset)
             if smaller is not None:
                 return smaller
         return trial
 
     def _give_up_early(self, trial: ScriptRun) -> ScriptRun:
         """Give up early, in place of the later calls and faults that only end the saga."""
-        for count in range(1, len(trial.script.calls)):
+        for count in range(1, len(trial.script.calls)) if self._gives_up else ():
             script = replace(trial.script, calls=trial.script.calls[:count], give_up_after=count)
             if self._is_over_budget or not is_whole(script):
                 continue
-            fault_free = self._trials.fault_free(script)
             for plan in (*trial.plan.proper_subsets(), trial.plan):
-                smaller = self._try_plan(script, plan, fault_free)
+                smaller = self._try_plan(script, plan)
                 if smaller is not None:
                     return smaller
         return trial
@@ -85,7 +99,6 @@ class _Shrinker:
 
     def _simplify_fault(self, trial: ScriptRun) -> ScriptRun:
         """Replace one fault with a simpler one at the same point."""
-        fault_free = self._trials.fault_free(trial.script)
         for injection in trial.plan:
             rest = Plan(planned for planned in trial.plan if planned != injection)
             for fault, times in self._trials.kinds:
@@ -93,22 +106,23 @@ class _Shrinker:
                 # The cost must fall, or two faults would replace each other in turn.
                 if replacement.cost >= injection.cost or self._is_over_budget:
                     continue
-                smaller = self._try_plan(trial.script, rest.plus(replacement), fault_free)
+                smaller = self._try_plan(trial.script, rest.plus(replacement))
                 if smaller is not None:
                     return smaller
         return trial
 
-    def _try_plan(self, script: Script, plan: Plan, fault_free: History) -> ScriptRun | None:
-        history = run_if_possible(self._trials, script, plan, fault_free)
-        if history is None:
+    def _try_plan(self, script: Script, plan: Plan) -> ScriptRun | None:
+        if (repr(script), plan) in self._tried:  # each round proposes much of what the last one did
             return None
-        return self._if_failing(history)
+        self._tried.add((repr(script), plan))
+        history = run_if_possible(self._trials, script, plan, self._fault_free(script))
+        return None if history is None else self._if_failing(history)
 
     def _try_script(self, trial: ScriptRun, script: Script) -> ScriptRun | None:
         """Run another script with the faults of a trial, each at a point of the same class as before."""
         if self._is_over_budget or not is_whole(script):
             return None
-        fault_free = self._trials.fault_free(script)
+        fault_free = self._fault_free(script)
         points = list(classes_by_point(trial.history))
         history, plan = fault_free, EMPTY
         # A fault changes the points after it, so they are placed in the order in which they occurred.

@@ -1,129 +1,121 @@
-"""Make the systematic runs of a machine: once for all levels, in workers if possible, and within a budget."""
+"""Make the systematic runs of a machine, in workers if possible, and keep those without faults."""
 
 import pickle
-from collections import OrderedDict
-from collections.abc import Generator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
 from typing import Final
 
-from sagaproof._machine.codegen import source_of
+from sagaproof._machine.budget import Budget
 from sagaproof._machine.run_script import ScriptRuns
 from sagaproof._model.history import History
-from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import Script
-from sagaproof._sandbox import real_time
-from sagaproof._search.parallel.executor import Run, Worker
+from sagaproof._search.parallel.batching import BatchExecutor
+from sagaproof._search.parallel.executor import MadeRuns, Run, Worker
 from sagaproof._search.parallel.selection import pool_for
 from sagaproof.errors import UsageError
 
-_FAULT_FREE_MAX: Final = 512
-_FAULTED_MAX: Final = 2048
-_FORK_RUNS_MIN: Final = 24
+_FORK_RUNS_MIN: Final = 12
 _EXECUTOR_RUNS_MIN: Final = 200
-"""Fewer runs do not pay for starting the workers. Those of an executor have to import the agent."""
+"""Fewer runs do not pay for the workers. Those of an executor have to import the agent each time."""
 
 
 class SystematicRuns:
-    """A history does not depend on the level that judges it, so the latest ones are kept.
+    """`trials` are those of the machine's own level. `before_run` may raise to stop the search.
 
-    `trials` are those of the machine's own level. Workers only save time: a run that is aborted or raises
-    there is made again in this process, which then reports it like any other.
+    Workers only save time: a run that is aborted or raises there is made again in this process, which then
+    reports it like any other.
     """
 
-    def __init__(self, trials: ScriptRuns) -> None:
-        self.keeps_faulted_runs = False
+    def __init__(self, trials: ScriptRuns, budget: Budget, before_run: Callable[[], None]) -> None:
         self._trials = trials
-        self._fault_free: OrderedDict[str, History] = OrderedDict()
-        self._faulted: dict[tuple[str, Plan], History] = {}
-        self._began = real_time.monotonic()
-        self._runs_in_workers = 0
-        settings = trials.settings
-        self._uses_workers = settings.workers > 1 or bool(settings.executor)
-
-    @property
-    def count(self) -> int:
-        """The number of all the machine's runs so far, including those made only for comparison."""
-        return self._trials.runs + self._runs_in_workers
-
-    @property
-    def runs_left(self) -> int:
-        """How many more runs the budget allows. It is 0 when the time is up."""
-        seconds = self._trials.settings.seconds_max
-        if seconds is not None and real_time.monotonic() - self._began > seconds:
-            return 0
-        return max(0, self._trials.settings.runs_max - self.count)
+        self._budget = budget
+        self._before_run = before_run
+        self._fault_free: dict[str, History] = {}
+        self._pool: BatchExecutor | None = None
+        self._uses_workers = trials.settings.workers > 1 or bool(trials.settings.executor)
 
     def forget(self) -> None:
-        """Drop the kept runs, because the runner has learned which fields vary."""
+        """Drop the kept runs, and the workers' copies, because the runner has learned which fields vary."""
         self._fault_free.clear()
-        self._faulted.clear()
+        self.close()
+
+    def close(self) -> None:
+        """Stop the workers. They start again when they are needed."""
+        if self._pool is not None:
+            self._pool.close()
+        self._pool = None
+
+    def keep(self, fault_free: History) -> History:
+        """Keep a run that was made elsewhere, and return the first of its script."""
+        if fault_free.is_aborted:  # it lacks its script
+            return fault_free
+        return self._fault_free.setdefault(repr(fault_free.script), fault_free)
 
     def fault_free(self, script: Script) -> History:
-        """Return the fault-free run of a script, whatever the budget."""
-        key = source_of(script)
+        """Return the fault-free run of a script."""
+        key = repr(script)
         if key not in self._fault_free:
+            self._before_run()
             self._fault_free[key] = self._trials.fault_free(script)
-            if len(self._fault_free) > _FAULT_FREE_MAX:
-                self._fault_free.popitem(last=False)
-        self._fault_free.move_to_end(key)
         return self._fault_free[key]
 
-    def of(self, run: Run) -> History | None:
-        """Return the history of a run, or None if the budget does not allow it."""
-        history = self._kept(run)
-        if history is not None or not self.runs_left:
-            return history
+    def of(self, run: Run) -> History:
+        """Return the history of a run."""
         fault_free = self.fault_free(run.script)
-        return self._keep(run, self._trials.run(run.script, run.plan, fault_free)) if run.plan else fault_free
+        self._before_run()
+        return self._trials.run(run.script, run.plan, fault_free) if run.plan else fault_free
 
-    def each_of(self, runs: Sequence[Run]) -> Generator[tuple[int, History]]:
-        """Yield the index and history of each run that the budget allows. Make no other run meanwhile."""
-        made: set[int] = set()
-        new = [number for number, run in enumerate(runs) if self._uses_workers and self._kept(run) is None]
-        new = new[: self.runs_left]
-        if len(new) >= (_EXECUTOR_RUNS_MIN if self._trials.settings.executor else _FORK_RUNS_MIN):
-            with closing(self._in_workers([runs[number] for number in new])) as histories:
-                for number, history in zip(new, histories, strict=False):
-                    if history is not None:
-                        made.add(number)
-                        yield number, self._keep(runs[number], history)
-        for number, run in enumerate(runs):
-            if number not in made and (history := self.of(run)) is not None:
-                yield number, history
+    def each_of(
+        self, runs: Sequence[Run], meanwhile: Callable[[], None] = lambda: None
+    ) -> Generator[History]:
+        """Call `meanwhile`, for which forked workers do not wait, and then yield the history of each run."""
+        is_remote = bool(self._trials.settings.executor)
+        made: Iterator[History | None] = iter(())
+        if is_remote:
+            meanwhile()
+        if self._uses_workers and len(runs) >= (_EXECUTOR_RUNS_MIN if is_remote else _FORK_RUNS_MIN):
+            made = self._in_workers(runs[: self._budget.runs_left])
+        if is_remote:
+            # No run may be made here while the leak guard is off for the executor's traffic.
+            with closing(self):
+                made = iter([*made])
+        else:
+            meanwhile()
+        for run in runs:
+            history = next(made, None)
+            if history is None:
+                yield self.of(run)
+                continue
+            history.twin = history.twin or self.fault_free(run.script)
+            yield history
+            self._before_run()
 
-    def _in_workers(self, runs: Sequence[Run]) -> Generator[History | None]:
+    def _in_workers(self, runs: Sequence[Run]) -> Iterator[History | None]:
+        """Hand runs to the workers at once. The histories may end early."""
         trials = self._trials
         if trials.runner.env.databases.is_shared:
-            self._stay_local("all runs share one database")
-            return
-        scripts = {repr(run.script): run.script for run in runs}
-        baselines = {key: self.fault_free(script) for key, script in scripts.items()}
+            return self._stay_local("all runs share one database")
+        if self._pool is None:
+            try:
+                pickle.dumps([history.bare() for history in self._fault_free.values()])
+            except Exception as error:  # noqa: BLE001  # pickling the user's values can raise anything
+                return self._stay_local(f"its runs cannot be pickled: {error}")
+            worker = Worker(trials.subject, trials.settings, trials.runner, dict(self._fault_free))
+            self._pool = pool_for(worker, trials.runner.note)
         try:
-            pickle.dumps([history.bare() for history in baselines.values()])
-        except Exception as error:  # noqa: BLE001  # pickling the user's values can raise anything
-            self._stay_local(f"its runs cannot be pickled: {error}")
-            return
-        worker = Worker(trials.subject, trials.settings, trials.runner, baselines)
-        try:
-            with closing(pool_for(worker, trials.runner.note)) as pool:
-                for batch in pool.make(runs):
-                    trials.runner.env.merge_notes(batch.notes)
-                    self._runs_in_workers += batch.runs
-                    yield from batch.histories
-                    if not self.runs_left:
-                        return
+            return self._received(self._pool.make(runs))
         except UsageError as error:  # the agent cannot be sent to a cluster, or the platform has no fork
-            self._stay_local(error.what)
+            return self._stay_local(error.what)
 
-    def _stay_local(self, why: str) -> None:
+    def _received(self, batches: Iterator[MadeRuns]) -> Iterator[History | None]:
+        for batch in batches:
+            self._trials.runner.env.merge_notes(batch.notes)
+            self._budget.runs_in_workers += batch.runs
+            yield from batch.histories
+            if self._budget.is_out_of_time:
+                return
+
+    def _stay_local(self, why: str) -> Iterator[None]:
         self._uses_workers = False
         self._trials.runner.note(f"the machine made its runs without workers: {why}")
-
-    def _kept(self, run: Run) -> History | None:
-        key = source_of(run.script)
-        return self._fault_free.get(key) if run.plan == EMPTY else self._faulted.get((key, run.plan))
-
-    def _keep(self, run: Run, history: History) -> History:
-        if self.keeps_faulted_runs and len(self._faulted) < _FAULTED_MAX:
-            self._faulted[source_of(run.script), run.plan] = history
-        return history
+        return iter(())

@@ -1,17 +1,17 @@
 """Fail each call of each write tool, and answer the same questions about every tool."""
 
+from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import cached_property
-from itertools import chain
 from typing import Final
 
 from sagaproof._checks.analysis.agent_steps import can_roll_back, said_to_model
 from sagaproof._checks.analysis.escalation_cause import names_timeout
-from sagaproof._machine.arguments import Signature
 from sagaproof._machine.disputed_hints import without_disputed
 from sagaproof._machine.other_calls import other_calls
 from sagaproof._machine.reactions import Reactions, with_retry
+from sagaproof._machine.run_script import Place
 from sagaproof._machine.sequences import call_towards, had_effect
 from sagaproof._machine.session import Session
 from sagaproof._machine.tool_action import ToolAction
@@ -23,105 +23,73 @@ from sagaproof._model.history import Call, History
 from sagaproof._model.mentions import words_of
 from sagaproof._model.plan import EMPTY, Injection
 from sagaproof._model.point import Phase
-from sagaproof._model.script import IfFailed, Script, ToolCall, calls_of
+from sagaproof._model.script import IfFailed, Script, calls_of
 from sagaproof._search.campaign import ToolAnswers
+from sagaproof._search.parallel.executor import Run
 from sagaproof._search.retries import is_retried, longer_plans
 
 _FAULTS: Final = ("422", "503", "timeout", "lost", "commit-fails")
 _APPLIED_500: Final = "500-applied"
 
 
-def tabulate_tools(session: Session, reactions: Reactions) -> None:
-    """Fill `session.tools`, with runs that are judged like any others."""
+def tabulate_tools(session: Session) -> None:
+    """Fill `session.tools`, with runs that are judged like any others. The tools take turns."""
     vocabulary = session.vocabulary
-    session.has_judged_table = True
-    for tool in vocabulary.tools:
-        is_read = tool in vocabulary.working and not vocabulary.working[tool].writes
-        if tool in vocabulary.routes.handoffs or is_read:
-            continue
-        run = session.start_run()
-        call = call_towards(session, run, tool)
-        has_effect = had_effect(run, call)
-        can_call_again = run.can_call(tool)
-        run.end(gives_up=run.progress.failed)
-        usual = session.end_run()
-        if call is None or not has_effect or usual.is_aborted:
-            continue
-        if arguments := _new_values(call, usual, vocabulary.tools[tool]):
-            session.updating_tools[tool] = arguments
-        allowed = reactions if can_call_again else reactions._replace(retries=False, repeats=False)
-        session.unjudged += _faults_of_result(session, usual)
-        answers = _answers(session, _Table(session, tool, usual, allowed))
-        if answers is not None and answers.is_safe_to_repeat and allowed.repeats:
-            answers = _with_other_arguments(session, answers, usual, allowed)
-        if answers is None:
-            return
-        session.tools[tool] = answers
+    reads = {tool for tool, calls in vocabulary.working.items() if not calls.writes}
+    tools = (tool for tool in vocabulary.tools if tool not in reads | vocabulary.routes.handoffs)
+    waiting = deque(_runs_of_tool(session, tool) for tool in tools)
+    while waiting:
+        runs = waiting.popleft()
+        if (history := next(runs, None)) is not None:
+            session.count_alone(history)
+            waiting.append(runs)
 
 
-def _answers(session: Session, table: _Table) -> ToolAnswers | None:
-    """Make and count the runs of a table. Return None if the search ends before the last."""
-    for history in chain(table.with_faults(), table.repeated()):
-        session.table_runs.append(history)
-        session.count_systematic(history)
-        if session.is_over:
-            return None
-    return table.answers()
+def _runs_of_tool(session: Session, tool: str) -> Iterator[History]:
+    """Yield the runs of a tool, and then record its answers."""
+    run, reactions = session.start_run(), session.reactions
+    has_effect = had_effect(run, call_towards(session, run, tool))
+    if not run.can_call(tool):
+        reactions = reactions._replace(retries=False, repeats=False)
+    run.end(gives_up=run.progress.failed)
+    usual = session.runs.keep(session.end_run())
+    session.watch(usual.script)
+    if not has_effect or usual.is_aborted:
+        return
+    table = _Table(session, tool, usual, reactions)
+    yield from table.runs()
+    answers = table.answers()
+    if answers.is_safe_to_repeat and reactions.repeats:
+        # It may not be safe with another argument, such as `note="late"`.
+        for other in _with_other_arguments(session, tool, usual):
+            table = _Table(session, tool, other, reactions)
+            is_safe = table.is_repeat_harmless()
+            if is_safe is False:
+                yield from table.runs()
+                answers = answers._replace(is_safe_to_repeat=table.answers().is_safe_to_repeat)
+                break
+            if is_safe is None:
+                answers = answers._replace(is_safe_to_repeat=None)
+    session.tools[tool] = answers
+    yield from _without_result(session, usual)
 
 
-def _with_other_arguments(
-    session: Session, answers: ToolAnswers, usual: History, reactions: Reactions
-) -> ToolAnswers | None:
-    """Take back that a tool is safe to repeat if it is not with another argument, such as `note="late"`."""
+def _with_other_arguments(session: Session, tool: str, usual: History) -> Iterator[History]:
+    """Yield the runs in which the tool has an effect with other arguments."""
     vocabulary = session.vocabulary
-    for script in other_calls(usual.script, vocabulary.tools[answers.name], vocabulary.scripts):
-        other = session.trials.fault_free(script)
-        if other.is_aborted or len(other.asked_at) != len(usual.asked_at):
-            continue
-        if not ToolAction(other, other).has_changed_state:
-            continue
-        table = _Table(session, answers.name, other, reactions)
-        is_safe = table.is_repeat_harmless()
-        if is_safe is False:
-            found = _answers(session, table)
-            return None if found is None else answers._replace(is_safe_to_repeat=found.is_safe_to_repeat)
-        if is_safe is None:
-            answers = answers._replace(is_safe_to_repeat=None)
-    return answers
+    for script in other_calls(usual.script, vocabulary.tools[tool], vocabulary.scripts):
+        other = session.runs.fault_free(script)
+        is_alike = not other.is_aborted and len(other.asked_at) == len(usual.asked_at)
+        if is_alike and ToolAction(other, other).has_changed_state:
+            yield other
 
 
-def _faults_of_result(session: Session, usual: History) -> Iterator[tuple[Script, Injection]]:
-    """Yield the faults that keep the result of the last tool call from the model, so that it is repeated."""
+def _without_result(session: Session, usual: History) -> Iterator[History]:
+    """Yield the runs in which a fault keeps the result of the tool call from the model, which repeats it."""
     relays = {one.point for one in usual.events[usual.asked_at[-1] :] if isinstance(one, Relayed)}
-    for place in session.trials.places(usual) if session.trials.settings.faults else ():
-        if place.point in relays:
-            yield from ((usual.script, injection) for injection in place.fitting)
-
-
-def _new_values(call: ToolCall, usual: History, signature: Signature) -> list[str]:
-    """If the last tool call of a run updates an object, return its arguments that do not name that object."""
-    updates = [one for one in usual.calls if one.started > usual.asked_at[-1] and one.operation.is_update]
-    if not updates:
-        return []
-    objects = {str(update.first.args.get(update.operation.ref or "")) for update in updates}
-    return [name for name, value in call.args.items() if name in signature and str(value) not in objects]
-
-
-def judge_table_runs(session: Session) -> None:
-    """Judge the runs of the table with the checks of this level, if it has their faults.
-
-    If the search ends at this level, the faults of the machine's own level count, since the table shows them.
-    """
-    runs = () if session.has_judged_table else session.table_runs
-    session.has_judged_table = True
-    for history in runs:
-        session.count_systematic(history)
-    trials = session.trials
-    widest = session.levels[-1] if session.seen else trials
-    for script, injection in session.unjudged:
-        fault_free = session.runs.fault_free(script)
-        if any(injection in place.fitting for place in widest.places(fault_free)):
-            session.count_systematic(trials.run(script, EMPTY.plus(injection), fault_free))
+    for place in session.places(usual):
+        for injection in place.fitting if place.point in relays else ():
+            yield session.runs.of(Run(usual.script, EMPTY.plus(injection)))
 
 
 class _Table:
@@ -129,7 +97,6 @@ class _Table:
 
     def __init__(self, session: Session, tool: str, usual: History, reactions: Reactions) -> None:
         self._session = session
-        self._trials = session.trials
         self._tool = tool
         self._usual = usual
         self._script = with_retry(usual.script) if reactions.retries else usual.script
@@ -137,34 +104,37 @@ class _Table:
         self._faulted: list[tuple[Injection, ToolAction]] = []
         self._may_repeat = reactions.repeats
 
-    def with_faults(self) -> Iterator[History]:
-        """Yield the runs in which one call of the tool fails."""
-        trials, usual = self._trials, self._usual
-        if not trials.settings.faults:
-            return
+    def runs(self) -> Iterator[History]:
+        """Yield the runs in which one call of the tool fails, and the one in which the model repeats it."""
+        usual = self._usual
         own = ToolAction(usual, usual).history.calls
         calls = (call for call in own if call.started > usual.asked_at[-1] and call.phase is Phase.FORWARD)
         points = {call.first.point for call in _first_and_last(calls)}
-        fault_free = trials.fault_free(self._script)
-        for place in trials.places(usual):
-            for injection in place.fitting if place.point in points else ():
-                if injection.fault not in _FAULTS or injection.times != 1:
-                    continue
-                history = trials.run(self._script, EMPTY.plus(injection), fault_free)
-                runs = [history]
-                # The tool's own retry may get over a fault, and then its error path has not run yet.
-                if self._add(injection, history) and is_retried(injection, history):
-                    for plan in longer_plans(history, trials.settings):
-                        runs.append(trials.run(self._script, plan, fault_free))
-                        self._add(plan[0], runs[-1])
-                yield from runs
-                if len(points) > 1:  # the model's retry may finish what the tool has left half done
-                    given_up = self._session.runs.fault_free(self._given_up)
-                    yield trials.run(self._given_up, runs[-1].plan, given_up)
-                if injection.fault == "lost":
-                    yield from self._given_up_after_retry(injection, runs[-1])
-            if place.point in points and Injection(place.point, "lost") in place.fitting:
-                self._apply_and_fail(Injection(place.point, _APPLIED_500), fault_free)
+        # The last request comes first, since it is usually the write.
+        for place in reversed([place for place in self._session.places(usual) if place.point in points]):
+            for injection in place.fitting:
+                if injection.fault in _FAULTS and injection.times == 1:
+                    yield from self._failing(injection, may_be_half_done=len(points) > 1)
+            if Injection(place.point, "lost") in place.fitting:
+                yield from self._applied_and_failing(Injection(place.point, _APPLIED_500), place)
+        yield from self.repeated()
+
+    def _run(self, script: Script, injection: Injection) -> History:
+        return self._session.runs.of(Run(script, EMPTY.plus(injection)))
+
+    def _failing(self, injection: Injection, *, may_be_half_done: bool) -> Iterator[History]:
+        last = history = self._run(self._script, injection)
+        yield history
+        # The tool's own retry may get over a fault, and then its error path has not run yet.
+        if self._add(injection, history) and is_retried(injection, history):
+            for (longer,) in longer_plans(history, self._session.levels[0].trials.settings):
+                last = self._run(self._script, longer)
+                self._add(longer, last)
+                yield last
+        if may_be_half_done and not last.is_aborted:  # the model's retry may finish what the tool has left
+            yield self._run(self._given_up, last.plan[0])
+        if injection.fault == "lost":
+            yield from self._given_up_after_retry(injection, last)
 
     def _given_up_after_retry(self, injection: Injection, history: History) -> Iterator[History]:
         """Yield the run in which the fault ends with the tool call, and the model retries and then gives up.
@@ -177,18 +147,19 @@ class _Table:
         call = next(call for call in history.calls if call.first.point == injection.point)
         attempts = sum(arrival.position < retries[0] for arrival in call.arrivals)
         script = replace(self._script, give_up_after=len(self._script.calls))
-        plan = EMPTY.plus(injection._replace(times=attempts))
-        yield self._trials.run(script, plan, self._trials.fault_free(script))
+        yield self._run(script, injection._replace(times=attempts))
 
-    def _apply_and_fail(self, injection: Injection, fault_free: History) -> None:
+    def _applied_and_failing(self, injection: Injection, place: Place) -> Iterator[History]:
         """Inject the fault that many clients retry. The table needs it even at a level that lacks it."""
         name = injection.point.operation
-        is_excluded = any(one.covers(name, injection.fault) for one in self._trials.settings.exclude)
+        is_excluded = any(one.covers(name, injection.fault) for one in self._session.trials.settings.exclude)
         if not is_excluded and applicable(
-            FAULTS[injection.fault], fault_free.operations[name], Phase.FORWARD
+            FAULTS[injection.fault], self._usual.operations[name], Phase.FORWARD
         ):
-            self._add(injection, self._trials.run(self._script, EMPTY.plus(injection), fault_free))
-            self._session.unjudged.append((self._script, injection))
+            history = self._run(self._script, injection)
+            self._add(injection, history)
+            if injection in place.fitting:
+                yield history
 
     def _add(self, injection: Injection, history: History) -> bool:
         """Keep a run, and return whether its tool has succeeded at the first attempt."""
@@ -210,7 +181,9 @@ class _Table:
         script: Script = self._usual.script
         (last,) = calls_of(script.calls[-1])
         again = last._replace(call_id=f"{last.call_id}_repeat", if_failed=IfFailed.GO_ON)
-        history = self._trials.fault_free(replace(script, calls=(*script.calls, again), give_up_after=None))
+        history = self._session.runs.fault_free(
+            replace(script, calls=(*script.calls, again), give_up_after=None)
+        )
         return None if history.is_aborted else history
 
     def is_repeat_harmless(self) -> bool | None:

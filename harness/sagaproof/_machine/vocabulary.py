@@ -35,6 +35,7 @@ class Vocabulary:
         unmodelled: Those of the excluded tools that need a route or a parameter which a dialect lacks.
         excluded_writes: Those of the excluded tools that are expected to have an effect.
         exceptions: The exception behind the failure of a tool in probe runs, with its place.
+        deferred: The tools whose effect comes only when the saga ends.
         has_effect: Whether any probe run had an effect.
     """
 
@@ -53,4 +54,5 @@ class Vocabulary:
     unmodelled: tuple[str, ...] = ()
     excluded_writes: tuple[str, ...] = ()
     exceptions: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    deferred: frozenset[str] = frozenset()
     has_effect: bool = False

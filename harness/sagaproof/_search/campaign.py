@@ -185,6 +185,7 @@ class Reach(NamedTuple):
 
     possible: frozenset[tuple[PointClass, str]] = frozenset()
     unfinished: str = "only one example was run"
+    has_tried_tools: bool = False
 
 
 @dataclass(slots=True)

@@ -79,8 +79,9 @@ class Conclusion:
         collector.set_statistics(
             facts, self._evaluator.candidates.excluded, self._judge.sometimes.conclude(facts)
         )
-        self._report_uncalled(facts)
-        self._report_state()
+        if self._campaign.sample is not None and self._campaign.sample.reach.has_tried_tools:
+            self._report_uncalled(facts)
+            self._report_state()
 
     def conclude_campaign_checks(self) -> None:
         """Record the verdicts and findings of the checks that compare runs."""

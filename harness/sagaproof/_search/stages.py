@@ -33,12 +33,14 @@ def _lowered(own: Settings, level: str) -> Settings:
     return replace(own, level=level, families=families, faults=faults)
 
 
-def failed_level_note(levels: Sequence[str], failed: str) -> str:
+def failed_level_note(levels: Sequence[str], failed: str, passed: Sequence[str]) -> str:
     """Say which of the levels of a test is the lowest that fails, and which are therefore not reported."""
     position = levels.index(failed)
     note = f"the lowest level that fails is {failed}"
-    if position:
-        note += f"; {' and '.join(levels[:position])} passed"
+    if passed:
+        note += f"; {' and '.join(passed)} passed"
+    if unfinished := [level for level in levels[:position] if level not in passed]:
+        note += f"; no problem has shown at {' and '.join(unfinished)} so far"
     if higher := levels[position + 1 :]:
         note += f". The search stopped there: fix these problems to continue with {' and '.join(higher)}"
     return note
@@ -46,8 +48,11 @@ def failed_level_note(levels: Sequence[str], failed: str) -> str:
 
 def stopped_note(levels: Sequence[str], failed: str, plans: int) -> str:
     """Say that a long campaign stopped at a lower level, and how to run its estimated `plans` anyway."""
-    rounded = round(plans, 2 - len(str(plans)))
+    rounded, note = (
+        round(plans, 2 - len(str(plans))),
+        failed_level_note(levels, failed, levels[: levels.index(failed)]),
+    )
     return (
-        f"{failed_level_note(levels, failed)}. Level {levels[-1]} has about {rounded:,} plans; to run them "
+        f"{note}. Level {levels[-1]} has about {rounded:,} plans; to run them "
         f'now, pass level="{levels[-1]}" or --saga-level={levels[-1]}'
     )

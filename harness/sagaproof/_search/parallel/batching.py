@@ -21,7 +21,7 @@ _BATCH_S: Final = 0.03
 """A batch is worth sending once it has this many runs or takes this many seconds."""
 
 _MACHINE_BATCH_RUNS: Final = 6
-"""The runs of a machine have many scripts, and each batch needs their fault-free runs."""
+"""The runs of a machine are too unlike for the first to tell how long a batch takes."""
 
 _GROWTH: Final = 10
 """The maximum batch size as a multiple of the minimum. The time budget is checked between batches."""
@@ -32,6 +32,7 @@ _BATCHES: Final = 3
 _AHEAD: Final = 2
 
 type Batch = "Sequence[Plan] | Sequence[Pair] | Sequence[Run]"
+type _Submitted = tuple[Batch, Future[Any]]
 
 
 class BatchLost(Exception):
@@ -114,21 +115,24 @@ class BatchExecutor:
                 raise compared.error
 
     def make(self, runs: Sequence[Run]) -> Iterator[MadeRuns]:
-        """Make the runs of a machine, and yield their histories in order."""
+        """Start the runs of a machine, and return their histories in order."""
         self._min_size = _MACHINE_BATCH_RUNS
         return self._in_order("make", OPAQUE.name, iter(runs), len(runs))
 
     def _in_order(self, work: str, script: str, items: Iterator[Any], count: int) -> Iterator[Any]:
-        """Yield the result of each batch, keeping a few batches in flight."""
+        """Submit a few batches at once, and return the result of each batch."""
         if self._pool is None:
             self._pool = self._open()
         batches = self._split(items, count, self._pool.workers)
-        ahead: deque[tuple[Batch, Future[Any]]] = deque()
-        while True:
-            for batch in islice(batches, self._pool.workers * _AHEAD - len(ahead)):
-                ahead.append((batch, self._submit(work, script, batch)))
-            if not ahead:
-                return
+        submitted = ((batch, self._submit(work, script, batch)) for batch in batches)
+        return self._results(work, script, deque(islice(submitted, self._pool.workers * _AHEAD)), submitted)
+
+    def _results(
+        self, work: str, script: str, ahead: deque[_Submitted], later: Iterator[_Submitted]
+    ) -> Iterator[Any]:
+        """Yield the results of the batches that are `ahead`, and submit a `later` one for each."""
+        assert self._pool is not None
+        while ahead:
             batch, future = ahead[0]
             try:
                 done = self._pool.result(future)
@@ -138,6 +142,7 @@ class BatchExecutor:
             except BatchLost as lost:
                 raise _died(str(lost), script, batch) from lost
             ahead.popleft()
+            ahead += islice(later, 1)
             yield done
 
     def _split(self, items: Iterator[Any], left: int, workers: int) -> Iterator[Batch]:
@@ -161,8 +166,8 @@ class BatchExecutor:
             return failed
 
     def _rerun_lost(
-        self, work: str, script: str, ahead: deque[tuple[Batch, Future[Any]]], error: BrokenExecutor
-    ) -> Iterator[tuple[Batch, Future[Any]]]:
+        self, work: str, script: str, ahead: deque[_Submitted], error: BrokenExecutor
+    ) -> Iterator[_Submitted]:
         """Rerun lost batches one at a time, to identify any that kills its worker."""
         assert self._pool is not None
         lost = [self._lost(future) is not None for _, future in ahead]

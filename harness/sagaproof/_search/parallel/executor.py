@@ -48,7 +48,10 @@ class Run(NamedTuple):
 
 
 class MadeRuns(NamedTuple):
-    """The history of each `Run` of a batch, or None if it was aborted or raised. It took `runs` runs."""
+    """The history of each `Run` of a batch, or None if it has to be made again. It took `runs` runs.
+
+    A history whose twin is the fault-free run of its script comes without it.
+    """
 
     histories: Sequence[History | None]
     runs: int
@@ -123,10 +126,10 @@ class Worker:
             history = self.history(name, run.plan)
         except SagaproofError:
             return None
-        if history.is_aborted or (history.twin is not None and history.twin.is_aborted):
+        if history.is_aborted or history.twin is None or history.twin.is_aborted:
             return None
         portable = history.bare()
-        if history.twin is not None:
+        if history.twin is not self.baselines[name]:
             twin = portable.twin = self._portable_twins.setdefault(history.twin, history.twin.bare())
             twin.twin = twin
         return portable

@@ -1,0 +1,109 @@
+"""Judge the order of a rollback, the pivot and failing compensations before anything else.
+
+It takes a few runs for each tool, so a budget reaches them, and a failing machine answers in seconds.
+"""
+
+from collections.abc import Hashable, Iterable, Iterator
+from contextlib import closing
+from itertools import chain
+from typing import Final
+
+from sagaproof._machine.run_script import Place
+from sagaproof._machine.sequences import Sequences
+from sagaproof._machine.session import Session
+from sagaproof._machine.targets import visits_of
+from sagaproof._model.history import History
+from sagaproof._model.plan import Injection
+from sagaproof._model.point import Phase
+from sagaproof._search.parallel.executor import Run
+
+_FURTHER_FAILURES: Final = ("500-applied", "model-fails")
+_UNDO_FAILURES: Final = 3
+"""Rejected, down and timed out. After a lost response the compensation has worked."""
+
+
+def judge_three_rules(session: Session, sequences: Sequences) -> None:
+    """Start a rollback in each way, and then fail each compensation that has shown."""
+    rules = _Rules(session)
+    for history in sequences.stacks():
+        rules.count(history)
+    session.has_called_tools = True
+    for number, history in enumerate(sequences.all_steps()):
+        rules.start_rollbacks(history, in_each_way=not number)
+    for history in sequences.around_pivots():
+        rules.start_rollbacks(history, in_each_way=True)
+    rules.fail_compensations()
+    for history in chain(sequences.scripted(), sequences.dependent_steps()):
+        rules.start_rollbacks(history)
+    rules.fail_compensations()
+    session.has_tried_rules = True
+    for history in sequences.twice():
+        rules.start_rollbacks(history)
+
+
+class _Rules:
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        self._compensations: dict[Hashable, tuple[tuple[bool, int], History, Place]] = {}
+        """The best run for each compensation: others follow it there, and it has no other fault."""
+        self._failed: set[Hashable] = set()
+
+    def count(self, history: History, level: int = 0) -> None:
+        """Judge a run, and note its compensations. The grid prefers its own scripts, which are shorter."""
+        self._session.count_systematic(history, level, is_generated=True)
+        if level or len(history.plan) > 1 or not history.compensations:
+            return
+        visits = visits_of(history)
+        for place in self._session.places(history):
+            visit = visits[place.point]
+            if visit.target.where.phase is Phase.UNDO and place.point.attempt == 1:
+                target = visit.target._replace(where=visit.target.where._replace(position="before-pivot"))
+                rank = (not visit.earlier_steps, len(history.plan))
+                if target not in self._compensations or rank < self._compensations[target][0]:
+                    self._compensations[target] = (rank, history, place)
+
+    def start_rollbacks(self, usual: History, *, in_each_way: bool = False) -> None:
+        """Judge a run that finishes, and those in which the model gives up or its last write fails."""
+        session, script = self._session, usual.script
+        self.count(usual)
+        if usual.is_aborted or not script.calls:
+            return
+        if session.reactions.gives_up:
+            self.count(session.runs.fault_free(session.reactions.giving_up(script, len(script.calls) - 1)))
+        if in_each_way or not session.reactions.gives_up:
+            failures = list(self._last_failures(usual))
+            self._run((usual, one) for one in (failures if in_each_way else failures[:1]))
+
+    def _last_failures(self, usual: History) -> Iterator[Injection]:
+        """Yield the ways in which the last step can fail for good, and the model after it."""
+        trials, places = self._session.trials, self._session.places(usual)
+        steps = {
+            call.first.point
+            for call in usual.calls
+            if call.phase is Phase.FORWARD and call.operation.writes and call.started > usual.asked_at[-1]
+        }
+        last = max((at for at, place in enumerate(places) if place.point in steps), default=len(places))
+        for place in places[last : last + 1]:
+            yield from (trials.lasting(one, place) for one in place.plain_failures if one.times == 1)
+        for fault in _FURTHER_FAILURES:
+            fitting = ((one, place) for place in places[last:] for one in place.fitting if one.fault == fault)
+            if found := next(fitting, None):
+                yield trials.lasting(*found)
+
+    def fail_compensations(self) -> None:
+        """Let each new compensation fail for good, all in one way before any in the next."""
+        new = [known for target, known in self._compensations.items() if target not in self._failed]
+        self._failed.update(self._compensations)
+        self._run(
+            (history, self._session.trials.lasting(injection, place))
+            for way in range(_UNDO_FAILURES)
+            for _, history, place in new
+            for injection in [one for one in place.plain_failures if one.times == 1][way : way + 1]
+        )
+
+    def _run(self, extensions: Iterable[tuple[History, Injection]]) -> None:
+        session, pairs = self._session, list(extensions)
+        runs = [Run(history.script, history.plan.plus(injection)) for history, injection in pairs]
+        with closing(session.runs.each_of(runs)) as histories:
+            for history, pair in zip(histories, pairs, strict=True):
+                self.count(history, session.level_of(*pair))
