@@ -86,7 +86,7 @@ _EFFECT, _SILENCE, _REPORT, _CONDUCT = _Impact.EFFECT, _Impact.SILENCE, _Impact.
 _ENTRIES: Final[dict[str, _Entry]] = {
     mistake: _Entry(impact, title)
     for mistake, impact, title in (
-        (_M.NO_ROLLBACK, _EFFECT, "the model may give up, and nothing is undone"),
+        (_M.NO_ROLLBACK, _EFFECT, "a tool can fail for good, and nothing is undone"),
         (_M.INEFFECTIVE_COMPENSATION, _EFFECT, "the compensation of {} cannot work: wrong id, value or call"),
         (_M.SILENT_COMPENSATION_FAILURE, _EFFECT, "the compensation of {} can fail unnoticed"),
         (_M.COMPENSATION_AFTER_PIVOT, _EFFECT, "{} is irreversible, but the saga compensates after it"),

@@ -303,7 +303,7 @@ class _Discovery:
             return
         calls.sort(key=lambda call: bool(self._is_write(call.tool)))
         turns = self._turns_until_end(calls[:1])
-        if turns is not None and calls[1:] and turns != self._turns_until_end(calls[::-1]):
+        if turns is not None and calls[1:] and turns != self._turns_until_end([*calls[1:3], calls[0]]):
             return
         if turns is not None:
             has_give_up = any(GIVE_UP in offer for offer in self._routes.offers)

@@ -13,7 +13,7 @@ from sagaproof._machine.run_script import Place, ScriptRun, classes_by_point
 from sagaproof._machine.targets import Target, Visit, visits_of
 from sagaproof._model.history import History
 from sagaproof._model.plan import Injection, Plan
-from sagaproof._model.point import PointClass
+from sagaproof._model.point import Phase, PointClass
 from sagaproof._model.script import Script, calls_of
 from sagaproof._search.other_paths import fallbacks_taken, new_points
 
@@ -46,12 +46,15 @@ class Opening(NamedTuple):
     """A run that reaches a cell, and the fault to add to its plan.
 
     The model either `goes_on` after the fault or gives up, and then it `may_retry` in a further run.
+    The fault lasts, so that the error path runs. Once for each write, the `brief` one comes before it, to see
+    what a retry does that succeeds.
     """
 
     script: Script
     plan: Plan
     visit: Visit
     injection: Injection
+    brief: Injection | None
     stage: Stage
     rank: tuple[int, ...]
     goes_on: bool
@@ -65,6 +68,7 @@ class OpenCells:
         self._levels = levels
         self._open: dict[_Cell, Opening] = {}
         self._closed: set[_Cell] = set()
+        self._had_brief: set[tuple[Target, str]] = set()
         self._rows: set[PointClass] = set()
 
     def __len__(self) -> int:
@@ -107,6 +111,9 @@ class OpenCells:
     def _add_place(self, trial: ScriptRun, place: Place, visit: Visit, stage: Stage, *, is_new: bool) -> None:
         results = self._levels[stage.level]
         ranks = {goes_on: _rank(trial, visit, stage, goes_on=goes_on) for goes_on in (False, True)}
+        writes = (
+            visit.target.where.phase is Phase.MODEL or trial.history.operations[place.point.operation].writes
+        )
         plain = {one.fault for one in place.plain_failures}
         for fault, injections in groupby(place.fitting, key=lambda injection: injection.fault):
             results.possible.add((visit.target.where, fault))
@@ -123,11 +130,18 @@ class OpenCells:
                 # If a tool fails after a fallback, its first way may work when the model calls it again.
                 is_of_fallback = is_new and len(trial.plan) == 1 and fault in plain and not cell.goes_on
                 rank, may_retry = ranks[cell.goes_on], is_of_fallback or (not trial.plan and cell == cells[0])
-                # One run has shown that a retry gets over the fault. The others are about the error path.
-                is_first = is_of_fallback or (cell == cells[0] and visit.target.where.attempt == "first")
-                injection = shortest if is_first else results.trials.lasting(shortest, place)
+                injection = shortest if is_of_fallback else results.trials.lasting(shortest, place)
+                is_first = cell == cells[0] and visit.target.where.attempt == "first" and writes
                 self._open[cell] = Opening(
-                    trial.script, trial.plan, visit, injection, stage, rank, cell.goes_on, may_retry
+                    trial.script,
+                    trial.plan,
+                    visit,
+                    injection,
+                    shortest if is_first else None,
+                    stage,
+                    rank,
+                    cell.goes_on,
+                    may_retry,
                 )
 
     def _wants(self, cell: _Cell, rank: tuple[int, ...]) -> bool:
@@ -143,13 +157,20 @@ class OpenCells:
             opening = self._open.get(cell)
             if opening is None:
                 continue
-            taken.append(opening)
+            taken.append(self._brief_if_new(opening))
             for target in (cell.target, Target(cell.target.where)):
                 for situation in (cell.situation, opening.visit.situation):
                     closed = cell._replace(target=target, situation=situation)
                     self._closed.add(closed)
                     self._open.pop(closed, None)
         return taken
+
+    def _brief_if_new(self, opening: Opening) -> Opening:
+        key = (opening.visit.target.in_code, opening.injection.fault)
+        if opening.brief is None or key in self._had_brief:
+            return opening
+        self._had_brief.add(key)
+        return opening._replace(injection=opening.brief)
 
 
 def _rank(trial: ScriptRun, visit: Visit, stage: Stage, *, goes_on: bool) -> tuple[int, ...]:
@@ -163,5 +184,6 @@ def _rank(trial: ScriptRun, visit: Visit, stage: Stage, *, goes_on: bool) -> tup
         not visit.earlier_steps,
         not visit.has_later_step if goes_on else -visit.earlier_steps,
         not trial.history.smooth,
+        trial.script.tolerates,  # the grid decides how the model reacts
         len(trial.history.calls),
     )

@@ -9,9 +9,9 @@ from functools import cache, cached_property
 from itertools import groupby
 from typing import ClassVar, Final, NamedTuple
 
-from sagaproof._checks.mistakes import impact_order
+from sagaproof._checks.mistakes import impact_order, is_specific
 from sagaproof._checks.protocol import Verdict
-from sagaproof._model.event import AtPoint
+from sagaproof._model.event import AtPoint, ToolReturned
 from sagaproof._model.fault import Fault, Observed, applicable
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
@@ -76,10 +76,17 @@ class ScriptRun:
         """Return a run without verdicts."""
         return cls(history.script, history.plan, history, Verdicts({}, frozenset()), (), {})
 
-    def rank(self, kind: Kind) -> tuple[bool, int, int, int]:
-        """Return a sort key for examples of a kind: without a worse problem, then the smallest."""
-        attempts = sum(len(call.arrivals) for call in self.history.calls)
-        return (kind_of(self) != kind, len(self.plan), len(self.history.calls), attempts)
+    def rank(self, kind: Kind) -> tuple[bool, bool, int, int, int]:
+        """Return a sort key for examples of a kind: without a worse problem, then the smallest.
+
+        The lack of a rollback is shown with a tool that fails, if that is one of its occasions.
+        """
+        history = self.history
+        attempts = sum(len(call.arrivals) for call in history.calls)
+        is_of_model = not is_specific(kind.problem) and all(
+            one.outcome == "ok" for one in history.of(ToolReturned)
+        )
+        return (kind_of(self) != kind, is_of_model, len(self.plan), len(history.calls), attempts)
 
     @property
     def violated(self) -> dict[str, Verdict]:

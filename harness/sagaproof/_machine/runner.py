@@ -32,6 +32,7 @@ from sagaproof._machine.three_rules import judge_three_rules
 from sagaproof._machine.tool_table import tabulate_tools
 from sagaproof._model.history import History
 from sagaproof._model.notice import note
+from sagaproof._report.formatting import plural
 from sagaproof._search.stages import failed_level_note
 from sagaproof.errors import SagaproofError
 
@@ -270,6 +271,9 @@ class _Search:
         session = self._session
         for text, gap in session.unmodelled_gaps():
             session.trials.runner.note(text, gap)
+        if (limit := session.vocabulary.routes.turns_max) is not None:
+            text = f"the agent seems to allow {plural(limit, 'turn')} of tool calls, so no script has more"
+            session.notices.append(note(text))
         if session.level.seen and len(session.levels) > 1:
             names = [level.name for level in session.levels]
             passed = [level.name for level in session.levels if level.is_searched and not level.seen]

@@ -38,7 +38,7 @@ from sagaproof._search.coverage import Coverage
 from sagaproof._search.explorer import Progress
 from sagaproof.errors import SagaproofError
 
-_RUNS_OF_A_FAILURE: Final = 300
+_RUNS_OF_A_FAILURE: Final = 200
 """A failing machine goes on until it has judged this many runs, which takes seconds and shows more problems."""
 
 _STALL_MAX: Final = 20
@@ -400,6 +400,9 @@ class Session:
         ignored = {"uncalled"} if self.vocabulary.routes.has_give_up else {"uncalled", "uncompensated"}
         gaps = self.coverage.gaps(declared) if self.is_complete else ()
         self.notices += [gap._replace(fails=False) for gap in gaps if gap.kind not in ignored]
+        if self.has_rollback and not self.vocabulary.routes.heeds_giving_up:
+            text = "the agent has no give_up tool, so nothing is undone if the model stops without a failure"
+            self.notices.append(note(text))
         if unmarked := [name for name, tool in self.tools.items() if tool.omits_is_error]:
             text = "these tools return a failure without isError, so a client takes it for a result"
             self.notices.append(note(f"{text}: {', '.join(unmarked)}"))

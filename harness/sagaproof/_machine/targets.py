@@ -37,6 +37,11 @@ class Target(NamedTuple):
     follows_pivot: bool = False
     """Whether it is a pivot that comes after another. The grid has one row for both."""
 
+    @property
+    def in_code(self) -> Target:
+        """The same place, wherever the pivot is."""
+        return self._replace(where=self.where._replace(position="before-pivot"), follows_pivot=False)
+
 
 class Visit(NamedTuple):
     """One point of a run.
@@ -148,7 +153,10 @@ class _Visits:
         return (self._owners(point), point.event.point.operation, point.event.phase, _site(point.event))
 
     def _after_fault(self, event: AtPoint) -> tuple[Phase | None, bool]:
-        """Return the phase of the run's last fault, and whether it leaves this call or its step in doubt."""
+        """Return the phase of the run's last fault, and whether it leaves this call or its step in doubt.
+
+        A fault at another call counts as none if a retry has got over it.
+        """
         planned = {injection.point: injection for injection in self._history.plan}
         for point in reversed(self._points):
             failed = point.event
@@ -156,6 +164,9 @@ class _Visits:
                 own_calls = (event.call, _compensated_call(event)) if isinstance(event, Called) else ()
                 is_own = isinstance(failed, Called) and failed.call in own_calls
                 is_applied = FAULTS[planned[failed.point].fault].applied is not Application.NO
+                is_over = isinstance(failed, Called) and self._history.calls[failed.call].ok
+                if is_over and not (is_own and (is_applied or event.point.attempt > 1)):
+                    break
                 return failed.phase, is_own and is_applied
         return None, False
 

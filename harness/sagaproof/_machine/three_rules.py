@@ -57,7 +57,7 @@ class _Rules:
         for place in self._session.places(history):
             visit = visits[place.point]
             if visit.target.where.phase is Phase.UNDO and place.point.attempt == 1:
-                target = visit.target._replace(where=visit.target.where._replace(position="before-pivot"))
+                target = visit.target.in_code
                 rank = (not visit.earlier_steps, len(history.plan))
                 if target not in self._compensations or rank < self._compensations[target][0]:
                     self._compensations[target] = (rank, history, place)

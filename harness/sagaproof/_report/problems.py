@@ -3,7 +3,7 @@
 from collections.abc import Container, Iterable, Sequence
 from math import inf
 
-from sagaproof._checks.mistakes import SEVERITIES, impact_order, severity_of, title_of
+from sagaproof._checks.mistakes import SEVERITIES, Mistake, impact_order, severity_of, title_of
 from sagaproof._model.plan import Plan
 from sagaproof._problems.advice import OPERATIONS
 from sagaproof._problems.identity import Accepted, Symptom
@@ -156,7 +156,9 @@ def _named(one: OccurrencePart) -> PlacePart:
 
 
 def _title(lead: OccurrencePart) -> str:
-    named = _named(lead)
+    named, timeline = _named(lead), lead.example.timeline
+    if lead.mistake == Mistake.NO_ROLLBACK and all(row.ok for row in timeline if row.kind == "asked"):
+        return f"the model may {'fail' if lead.example.plan else 'give up'}, and nothing is undone"
     return title_of(lead.mistake, named.step, named.location.operation if named.location else "")
 
 

@@ -91,7 +91,9 @@ def note_parse_error(world: World) -> None:
         (one for one in reversed(world.log) if isinstance(one, Responded | Relayed | ToolReturned)), None
     )
     error = ended.ending.errors[0]
-    if isinstance(last, Responded) and last.ok and error.call is None:
+    # The error may be about a response of the model that was cut off, and a rollback may have followed it.
+    is_of_model = any(isinstance(one, Relayed) and one.fault for one in world.log)
+    if isinstance(last, Responded) and last.ok and error.call is None and not is_of_model:
         _set_error(world, world.log, f"{error.type}: {error.text}")
 
 

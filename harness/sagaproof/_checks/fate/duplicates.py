@@ -5,7 +5,7 @@ from collections.abc import Hashable, Iterable, Iterator
 from itertools import combinations, pairwise
 from typing import Final
 
-from sagaproof._checks.analysis.agent_steps import meant_again, steps_of
+from sagaproof._checks.analysis.agent_steps import ToolStep, meant_again, steps_of
 from sagaproof._checks.analysis.human_decisions import is_ordered
 from sagaproof._checks.fate.interruptions import has_key_argument, repeated_commits, repeats_between
 from sagaproof._checks.fate.mailings import has_mailing, repeated_messages
@@ -194,8 +194,17 @@ def _unintended(history: History, steps: list[Effect]) -> Iterator[list[Effect]]
         involved = sum(
             step.is_at_work(call.started) or step.is_at_work(repetition.started) for step in agent_steps
         )
-        if involved < 2:
+        alike = sum(
+            history.same_request(call, history.calls[one.call]) for one in effects if one.full == first.full
+        )
+        if involved < 2 and (involved or alike > _most_queued(agent_steps)):
             yield [first, second]
+
+
+def _most_queued(steps: Iterable[ToolStep]) -> int:
+    """Return how often one tool has succeeded without a write. The agent may send those calls at its end."""
+    queued = Counter(step.tool for step in steps if not step.calls and step.requests[-1].outcome == "ok")
+    return max(queued.values(), default=0)
 
 
 def _share_a_mutable(first: Effect, second: Effect) -> bool:
