@@ -156,9 +156,9 @@ def _named(one: OccurrencePart) -> PlacePart:
 
 
 def _title(lead: OccurrencePart) -> str:
-    named, timeline = _named(lead), lead.example.timeline
-    if lead.mistake == Mistake.NO_ROLLBACK and all(row.ok for row in timeline if row.kind == "asked"):
-        return f"the model may {'fail' if lead.example.plan else 'give up'}, and nothing is undone"
+    named, example = _named(lead), lead.example
+    if lead.mistake == Mistake.NO_ROLLBACK and all(row.ok for row in example.timeline if row.kind == "asked"):
+        return f"the model may {'fail' if example.plan else 'give up'}, and nothing is undone"
     return title_of(lead.mistake, named.step, named.location.operation if named.location else "")
 
 
