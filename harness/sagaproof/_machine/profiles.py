@@ -17,6 +17,9 @@ PROFILES: Final[Mapping[str, Mapping[str, Any]]] = {
 }
 """How much a machine tries, by the profile of Hypothesis that is loaded; others count as `default`."""
 
+_UNSET: Final = {"max_examples": 100, "stateful_step_count": 50, "derandomize": False}
+"""The defaults of Hypothesis. It does not record which values a profile has set, so these count as unset."""
+
 _PROMOTED: Final = {"nightly": 40}
 """How many scripts that reached something new are explored with all single faults; elsewhere none."""
 
@@ -36,10 +39,12 @@ def register() -> None:
 
 
 def usual() -> settings:
-    """The settings of the profile that is loaded, with as many examples and steps as a machine has there."""
+    """The settings of the profile that is loaded, with a machine's values where the project has set none."""
     name = settings.get_current_profile_name()
-    kept = PROFILES.get(name, PROFILES["default"])
-    return settings(settings.get_profile(name), **kept)
+    profile, ours = settings.get_profile(name), PROFILES.get(name, PROFILES["default"])
+    if name != "nightly" or profile is not settings.get_profile("default"):  # or else `register` made it
+        ours = {key: value for key, value in ours.items() if getattr(profile, key) == _UNSET[key]}
+    return settings(profile, **ours)
 
 
 def at_leisure(how: settings) -> settings:
