@@ -13,6 +13,9 @@ LONG_PLANS: Final = 20_000
 LONG_PLANS_OF_SLOW_RUNS: Final = 2_500
 """The same for runs that go through an agent's framework or fork a process."""
 
+STOPPED_BELOW: Final = "The search stopped there"
+"""Only these words of a note show that a report is of a lower level than its test. Stored ones have them."""
+
 
 def stages_of(own: Settings) -> list[Settings]:
     """Return the settings of each level up to that of the test."""
@@ -42,7 +45,7 @@ def failed_level_note(levels: Sequence[str], failed: str, passed: Sequence[str])
     if unfinished := [level for level in levels[:position] if level not in passed]:
         note += f"; no problem has shown at {' and '.join(unfinished)} so far"
     if higher := levels[position + 1 :]:
-        note += f". The search stopped there: fix these problems to continue with {' and '.join(higher)}"
+        note += f". {STOPPED_BELOW}: fix these problems to continue with {' and '.join(higher)}"
     return note
 
 

@@ -8,16 +8,23 @@ import pytest
 from tests.harness.report.browser.made import known, made
 from tests.messages import assert_message
 
+from sagaproof._report.build.grid import cells_part
 from sagaproof._report.findings import finding_key
 from sagaproof._report.gates import Gates, apply_gates
 from sagaproof._report.html.page import as_html
 from sagaproof._report.json_file import from_json
 from sagaproof._report.schema import CheckPart, GatePart, Report, ScenarioPart, ShardPart, SymptomPart
 from sagaproof._report.text.checked import report_line
+from sagaproof._report.text.junit import as_junit
+from sagaproof._search.stages import failed_level_note
 
 ORDER, PIVOT, SILENT = SLUGS = ("reverse-order", "no-unwind-past-pivot", "no-silent-undo-failure")
 RELEASED: Final = sorted((Path(__file__).parents[2] / "compat/data").glob("*/saved/report.json"))
-FAILING: Final = made(scenarios=1).scenarios[0].model_copy(update={"incomplete": (), "checks": ()})
+MADE: Final = made(scenarios=1).scenarios[0]
+GRID: Final = MADE.grid.model_validate_json(MADE.grid.model_dump_json().replace('"skipped"', '"held"'))
+FAILING: Final = MADE.model_copy(
+    update={"incomplete": (), "checks": (), "grid": GRID, "cells": cells_part(GRID)}
+)
 
 
 def check(slug: str, held: int, *, violated: int = 0, vacuous: int | None = 0) -> CheckPart:
@@ -143,6 +150,35 @@ def test_a_skipped_check_is_not_checked_while_the_others_pass() -> None:
 def test_a_search_that_did_not_finish_decides_no_check(page: str) -> None:
     assert all(result.startswith("undecided") for result in results(page).values())
     assert_message(f"{heading(page)}\n{results(page)[ORDER]}", 41)
+
+
+OTHER_PROBLEM: Final = failing("duplicate-write", "at-most-once", *ALL_HELD)
+STOPPED: Final = {
+    "skipped cells": clean(*ALL_HELD, cells=MADE.cells),
+    "skipped plans": clean(*ALL_HELD, tally=(MADE.tally[1].model_copy(update={"skipped": 1}),)),
+    "shard": clean(*ALL_HELD, shard=ShardPart(parts=(1,), of=2)),
+    "budget of a machine": clean(*ALL_HELD, examples=3, unchecked=("budget used up",)),
+    "problem of a machine": OTHER_PROBLEM.model_copy(update={"examples": 3}),
+    "lower level": OTHER_PROBLEM.model_copy(
+        update={"notes": (failed_level_note(["basic", "strict"], "basic"),)}
+    ),
+}
+
+
+@pytest.mark.parametrize("scenario", STOPPED.values(), ids=STOPPED)
+def test_a_search_that_stopped_early_passes_no_check(scenario: ScenarioPart) -> None:
+    page = page_of(scenario)
+    assert [result.split()[0] for result in results(page).values()] == ["undecided"] * 3
+    assert 'data-label="state"><span class="chip held"' not in page
+    assert as_junit(Report(scenarios=(scenario,))).count("<skipped") == 3
+
+
+@pytest.mark.parametrize("scenario", [OTHER_PROBLEM, known(STOPPED["problem of a machine"])])
+def test_a_complete_search_passes_the_checks_that_its_problems_leave(scenario: ScenarioPart) -> None:
+    page = page_of(scenario)
+    assert [result.split()[0] for result in results(page).values()] == ["passed"] * 3
+    assert 'data-label="state"><span class="chip held"' in page
+    assert "<skipped" not in as_junit(Report(scenarios=(scenario,)))
 
 
 def test_runs_that_may_all_have_been_vacuous_are_no_pass() -> None:

@@ -30,10 +30,12 @@ class CheckTable(NamedTuple):
     compared: bool
 
 
-def check_table(checks: Iterable[CheckPart]) -> CheckTable:
+def check_table(checks: Iterable[CheckPart], *, is_unfinished: bool = False) -> CheckTable:
     """Build the table of a scenario's checks."""
     every = tuple(checks)
     rows = tuple(_check_view(one) for one in every if one.state != "not applicable")
+    if is_unfinished:
+        rows = tuple(row._replace(state="undecided") if row.state == "held" else row for row in rows)
     others = tuple(one.check for one in every if one.state == "not applicable")
     return CheckTable(rows, others, any(row.over_runs for row in rows))
 

@@ -11,7 +11,7 @@ from sagaproof._report.html.problem import ProblemView
 from sagaproof._report.html.verdict import has_only_rules, level_of
 from sagaproof._report.problems import symptoms_of
 from sagaproof._report.schema import CheckPart, Report, ScenarioPart
-from sagaproof._report.text.checked import is_upper_bound, judged_runs
+from sagaproof._report.text.checked import is_unfinished, is_upper_bound, judged_runs
 
 
 class _Check(NamedTuple):
@@ -83,7 +83,7 @@ def _runs_text(judging: Sequence[CheckPart], tests: int) -> str:
 def _doubt(report: Report, judging: Iterable[CheckPart]) -> str:
     if report.problems or any(one.status == "error" for one in report.scenarios):
         return "there was a harness error"
-    if any(one.status == "incomplete" or one.incomplete for one in report.scenarios):
+    if any(one.status == "incomplete" or is_unfinished(one) for one in report.scenarios):
         return "the search is incomplete"
     if all(map(is_upper_bound, judging)):
         return "this older report does not say whether any had something to judge"

@@ -24,6 +24,7 @@ from sagaproof._report.html.problem import ProblemView, by_impact, problem_views
 from sagaproof._report.html.state import value_text
 from sagaproof._report.html.verdict import has_only_rules, is_judged, level_of, verdict
 from sagaproof._report.schema import CodePart, FindingPart, Report, ScenarioPart, UndoCodePart
+from sagaproof._report.text.checked import is_unfinished
 from sagaproof._report.text.lines import headline, level_line
 from sagaproof._report.text.messages import notice_messages
 from sagaproof._report.text.undo_coverage import code_lines, ranges
@@ -106,7 +107,7 @@ def _scenario_view(
         "coverage": coverage([scenario]),
         "messages": notice_messages(scenario, verbose=True),
         "code": code_view(scenario.code),
-        "checked": check_table(scenario.checks),
+        "checked": check_table(scenario.checks, is_unfinished=is_unfinished(scenario)),
         "problems": problem_views(scenario, runs, anchor),
         "cards": runs,
         "failures": [(row, cells_of(row)) for row in scenario.failures],

@@ -8,8 +8,10 @@ from sagaproof._checks.builtin.no_unwind_past_pivot import NoUnwindPastPivot
 from sagaproof._checks.builtin.reverse_order import ReverseOrder
 from sagaproof._model.point import Phase
 from sagaproof._model.redacted_names import is_named_by
+from sagaproof._report.findings import new_findings
 from sagaproof._report.formatting import listed, plural
 from sagaproof._report.schema import CheckPart, ScenarioPart
+from sagaproof._search.stages import STOPPED_BELOW
 
 _RULES: Final = {
     ReverseOrder.slug: "reverse order",
@@ -64,6 +66,17 @@ def judged_runs(check: CheckPart) -> int:
 def is_upper_bound(check: CheckPart) -> bool:
     """Return whether `judged_runs` may include vacuous runs, which older reports did not count."""
     return bool(check.held) and check.vacuous is None and check.check in _MAY_HOLD_VACUOUSLY
+
+
+def is_unfinished(scenario: ScenarioPart) -> bool:
+    """Return whether the search left something out, so that a check without a violation has not passed."""
+    has_skipped = scenario.cells.skipped or any(row.attempted and row.skipped for row in scenario.tally)
+    has_stopped = (
+        (scenario.examples is not None and new_findings(scenario))  # a machine stops at a new problem
+        or "budget used up" in scenario.unchecked
+        or any(STOPPED_BELOW in text for text in scenario.notes)
+    )
+    return bool(scenario.incomplete or scenario.errors or scenario.shard or has_skipped or has_stopped)
 
 
 def shard_text(scenario: ScenarioPart) -> str:

@@ -10,6 +10,7 @@ from sagaproof._report.findings import is_new, unmet_expectations
 from sagaproof._report.problems import new_problems
 from sagaproof._report.schema import CheckPart, FindingPart, ProblemPart, Report, ScenarioPart
 from sagaproof._report.text.card import card, problem_card
+from sagaproof._report.text.checked import is_unfinished
 from sagaproof._report.text.lines import headline
 
 _WIDTH: Final = 100
@@ -22,8 +23,8 @@ def as_junit(report: Report) -> str:
     """Return the XML as Jenkins and GitLab read it, without custom elements.
 
     New problems come first, as failures. A check with a new finding is a failure too, and one that was never
-    reached is skipped. Harness errors and gaps are errors of the case `campaign`. Coverage figures are
-    properties.
+    reached, or not searched to the end, is skipped. Harness errors and gaps are errors of the case
+    `campaign`. Coverage figures are properties.
     """
     root = ET.Element("testsuites", name="sagaproof")
     for scenario in report.scenarios:
@@ -87,6 +88,8 @@ def _check(check: CheckPart, scenario: ScenarioPart) -> ET.Element:
     elif found:
         accepted = (f"accepted: {one.says} ({one.known or 'expected'})" for one in found)
         ET.SubElement(case, "system-out").text = _xml_safe("\n".join(accepted))
+    elif check.state == "held" and is_unfinished(scenario):
+        ET.SubElement(case, "skipped", message="not violated so far, but the search is incomplete")
     return case
 
 
