@@ -67,11 +67,13 @@ class Option(NamedTuple):
     @property
     def argument_type(self) -> Any:
         """The type that an argument parser converts to, before `parse`."""
-        types = (bool, int, float, Path)
+        types = () if self.name == "workers" else (bool, int, float, Path)  # it may be "auto"
         return next((one for one in types if self.type in {one, one | None}), str)
 
     def parse(self, argument: Any) -> Any:
         """Convert the result of an argument parser to a value of this option."""
+        if self.name == "workers" and str(argument).removeprefix("-").isdecimal():
+            return int(argument)
         if self.type not in {_Names, _AllOrNames}:
             return argument
         names = tuple(name.strip() for name in argument.split(","))
@@ -182,7 +184,7 @@ class CampaignOptions:
         page="../guides/ci.md#find-untested-compensation-code",
     )
     workers: int = option(
-        1, "N", "Number of worker processes (default 1). The findings do not depend on it.", ge=1
+        1, "N", "Number of worker processes (default 1), or auto for all cores. Findings are the same.", ge=1
     )
     executor: str = option(
         "",
@@ -256,7 +258,7 @@ class ExploreOptions(TypedDict, total=False):
     crash: str | None
     shard: str | None
     coverage: bool | None
-    workers: int | None
+    workers: int | Literal["auto"] | None
     executor: str | None
     redact: Sequence[str] | None
     level: str | None

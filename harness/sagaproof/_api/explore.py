@@ -164,7 +164,7 @@ def explore(
         crash: How a process crashes: "simulated" (an exception) or "real" (SIGKILL in a fork).
         shard: Explore one share of the plans: "3/10" is the third of ten.
         coverage: Report the lines of compensation code that no fault reached.
-        workers: The number of worker processes.
+        workers: The number of worker processes, or "auto" for one per core.
         executor: Where the workers run: "dask://HOST:PORT", or a "MODULE:FUNCTION" that returns an executor.
         fail_fast: Stop at the first problem that the baseline does not accept.
         redact: Additional field names whose values reports hide.

@@ -1,5 +1,6 @@
 """Validate the options of the table and combine them into the settings of a campaign."""
 
+import os
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -41,6 +42,8 @@ class ProjectOptions(_model(options_for(PYPROJECT))):  # type: ignore[misc]
 
 def validate(values: Mapping[str, Any], where: str, model: Any = Options) -> Any:
     """Return `values` as an instance of `model`. Raises a `UsageError` that names the key and `where`."""
+    if values.get("workers") == "auto":
+        values = {**values, "workers": auto_workers()}
     try:
         return model.model_validate(dict(values))
     except ValidationError as error:
@@ -51,6 +54,12 @@ def validate(values: Mapping[str, Any], where: str, model: Any = Options) -> Any
             f"there is no option {key!r}", where=where, advice=suggest(key, sorted(model.model_fields))
         )
     raise UsageError(f"{key} = {first.value!r} is not valid", where=where, advice=f"{first.message}.")
+
+
+def auto_workers() -> int:
+    """Return the number for `workers="auto"`: the cores, divided among the workers of pytest-xdist."""
+    cores = (hasattr(os, "fork") and os.process_cpu_count()) or 1
+    return max(1, cores // int(os.environ.get("PYTEST_XDIST_WORKER_COUNT") or 1))
 
 
 def campaign_options(values: Mapping[str, Any], where: str) -> Options:

@@ -6,7 +6,9 @@ from typing import Any
 import pytest
 from tests.messages import assert_any_message, raises_message
 
+from _sagaproof_options import parse_arguments
 from sagaproof import explore
+from sagaproof._api import options as options_module
 from sagaproof._api.failure import CampaignFailed
 from sagaproof._api.options import (
     Options,
@@ -23,6 +25,25 @@ from sagaproof.errors import UsageError
 
 def test_without_options_the_settings_are_the_usual_ones() -> None:
     assert merge_settings([Options(), ProjectOptions()]) == Settings()
+
+
+@pytest.mark.parametrize(("cores", "xdist", "workers"), [(8, "", 8), (8, "3", 2), (2, "4", 1), (None, "", 1)])
+def test_auto_workers_share_the_cores_with_xdist(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, cores: int | None, xdist: str, workers: int
+) -> None:
+    monkeypatch.setattr(options_module.os, "process_cpu_count", lambda: cores)
+    monkeypatch.setenv("PYTEST_XDIST_WORKER_COUNT", xdist)
+    (tmp_path / "pyproject.toml").write_text('[tool.sagaproof]\nworkers = "auto"')
+
+    for layer in (read_project_options(tmp_path), validate(parse_arguments({"workers": "auto"}), "here")):
+        assert merge_settings([layer]).workers == workers
+
+
+def test_workers_on_the_command_line_are_a_positive_number_or_auto() -> None:
+    assert validate(parse_arguments({"workers": "3"}), "here").workers == 3
+    for wrong in ("-1", "many"):
+        with raises_message(UsageError, wrong):
+            validate(parse_arguments({"workers": wrong}), "here")
 
 
 def test_later_layers_win_and_unset_ones_do_not() -> None:
