@@ -126,14 +126,16 @@ class _ReportListener:
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if hasattr(report, "sagaproof"):
             _session(self._config).record(report)
-        if machines := getattr(report, "sagaproof_machines", ()):
-            _session(self._config).record_machines(machines)
+        if hasattr(report, "sagaproof_machines"):
+            _session(self._config).record_machines(report.sagaproof_machines)
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(
         self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         report = yield
+        if call.when == "setup" and self._config.pluginmanager.has_plugin("sagaproof-session"):
+            vars(report)["sagaproof_machines"] = []  # the controller of xdist then prepares for an interrupt
         if call.when == "teardown" and (module := sys.modules.get("sagaproof._api.agent_machine")):
             module.close_unfinished_machine()
         if call.when != "call" or _MACHINES not in sys.modules:
@@ -144,12 +146,6 @@ class _ReportListener:
             error = None if call.excinfo is None else call.excinfo.value
             _session(self._config).conclude_machines(item, results, report, error)
         return report
-
-    def pytest_keyboard_interrupt(self) -> None:
-        # An interrupted test gets no report, so its machines are still pending.
-        pending = sys.modules[_MACHINES].RESULTS if _MACHINES in sys.modules else []
-        while pending:
-            _session(self._config).show_interrupted(pending.pop(0))
 
 
 @pytest.fixture

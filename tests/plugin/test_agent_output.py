@@ -4,6 +4,8 @@ import re
 
 from tests.messages import assert_any_message, assert_message
 
+from sagaproof._api import progress
+
 AGENT = """
     from hypothesis import settings
     from sagaproof import AgentMachine, Script, ToolCall, explore
@@ -91,17 +93,35 @@ def test_a_call_after_the_end_is_marked(example):
     assert_message(ending[0], "'compensated'", "step 2")
 
 
-def test_a_machine_names_a_problem_while_it_still_searches(example):
-    during_the_test = output_of(example, MACHINE, "-v").partition("FAILED")[0]
-    progress = re.search(r"^(.+): billing\.issue_credit", during_the_test, re.MULTILINE)
-    assert progress, during_the_test
-    assert_message(progress[0])
-    assert progress[1] not in output_of(example, MACHINE)
+def test_a_machine_names_a_problem_while_it_still_searches(example, monkeypatch):
+    monkeypatch.setattr(progress, "SLOW_S", 0)
+    during_the_test = output_of(example, MACHINE).partition("FAILURES")[0]
+    line = re.search(
+        r"^test_it.py::TestAgent::runTest: (.+: billing\.issue_credit)", during_the_test, re.MULTILINE
+    )
+    assert line, during_the_test
+    assert_message(line[1])
+
+
+def test_a_quick_machine_prints_only_its_report(example, monkeypatch):
+    monkeypatch.setitem(progress.ProgressLine.__init__.__kwdefaults__, "now", lambda: 0)
+    assert "runTest: " not in output_of(example, MACHINE)
+
+
+def test_a_machine_announces_levels_and_other_news(example, monkeypatch):
+    monkeypatch.setattr(progress, "SLOW_S", 0)
+    announcing = MACHINE.replace(
+        'print("chatter")',
+        "from sagaproof._api import machine_settings as told; "
+        'told.announce_level("basic", 58); told.announce_text("news")',
+    )
+    lines = re.findall(r"^test_it.py::TestAgent::runTest: (.+)", output_of(example, announcing), re.MULTILINE)
+    assert "news" in lines
+    assert_any_message(list(set(lines)), "basic", 58)
 
 
 def test_an_interrupted_machine_shows_what_it_has_found(example):
     interrupted = MACHINE.replace('print("chatter")', "if self._session.seen: raise KeyboardInterrupt")
-    output = example({"test_it": AGENT + interrupted}).run("-rN", apart=True).came_to(2).output
+    output = example({"test_it": AGENT + interrupted}).run("-rN", ctrl_c=True).came_to(2, failed=1).output
     assert "billing.issue_credit" in card_in(output)
     assert_any_message(output.splitlines(), "interrupted", "shrunk", varying=r"\d+")
-    assert "safe to repeat" in output

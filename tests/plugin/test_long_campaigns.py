@@ -181,6 +181,6 @@ def test_the_level_of_the_project_is_explicit(run, pytester):
 
 def test_the_forecast_is_printed_without_a_terminal(run, monkeypatch):
     monkeypatch.setattr(explorer, "_PROGRESS_RUNS", 5)
-    monkeypatch.setattr(progress.Forecast.__init__, "__kwdefaults__", {"now": count(step=60).__next__})
+    monkeypatch.setitem(progress.ProgressLine.__init__.__kwdefaults__, "now", count(step=60).__next__)
     result, _ = run("--saga-level=strict")
     result.stdout.fnmatch_lines(["test_it.py::test_it: level strict may take * --saga-level=basic"])

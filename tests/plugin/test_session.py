@@ -20,10 +20,6 @@ class Terminal:
         self.captured = True
         self.written: list[tuple[str, bool]] = []
 
-    def rewrite(self, line: str, *, erase: bool) -> None:
-        assert erase
-        self.write(line)
-
     def write(self, text: str) -> None:
         self.written.append((text, self.captured))
 
@@ -44,28 +40,40 @@ def config(terminal: Terminal | None) -> Any:
 
 
 @pytest.fixture(autouse=True)
-def _at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(
-        progress.ProgressLine.__init__, "__kwdefaults__", {"after_s": 0.0, "now": lambda: 1.0}
-    )
+def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
+    clock = SimpleNamespace(at=0)
+    monkeypatch.setitem(progress.ProgressLine.__init__.__kwdefaults__, "now", lambda: clock.at)
+    return clock
 
 
-def test_the_line_is_written_past_the_capture_and_wiped() -> None:
+def test_the_line_is_written_past_the_capture_and_wiped(clock: SimpleNamespace) -> None:
     terminal = Terminal(isatty=True)
 
-    with show_progress(config(terminal)) as progress_line:
-        assert progress_line is not None
+    with show_progress(config(terminal), "test_it") as progress_line:
+        clock.at = 2
+        progress_line(Progress(1, 50, 10, 0))
+        progress_line.say("news")
+        clock.at = 3
         progress_line(Progress(1, 50, 10, 0))
 
-    assert terminal.written == [
-        ("\n", False),
-        ("sagaproof: 50 runs, 0 findings; 10 more ", False),
-        ("", False),
-        ("\r", False),
-    ]
+    line, wipe = "sagaproof: 50 runs, 0 findings; 10 more ", f"\r{' ' * 40}\r"
+    assert terminal.written == [(text, False) for text in (f"\n{line}", f"{wipe}test_it: news\n", line, wipe)]
 
 
-@pytest.mark.parametrize("terminal", [None, Terminal(isatty=False)], ids=["a worker", "no terminal"])
-def test_where_nobody_watches_nothing_is_written(terminal: Terminal | None) -> None:
-    with show_progress(config(terminal)) as progress_line:
-        assert progress_line is None
+@pytest.mark.parametrize(("options", "runs"), [({}, [30, 60, 90]), ({"logs_after_s": 2}, [2, 32, 62, 92])])
+def test_a_log_gets_two_lines_a_minute(clock: SimpleNamespace, options: Any, runs: list[int]) -> None:
+    terminal = Terminal(isatty=False)
+
+    with show_progress(config(terminal), "test_it", **options) as progress_line:
+        for second in range(100):
+            clock.at = second
+            progress_line(Progress(1, second, 10, 0))
+
+    lines = "".join(text for text, _ in terminal.written).strip().split("\n")
+    assert [line.partition(" runs")[0] for line in lines] == [f"test_it: {count}" for count in runs]
+
+
+def test_without_a_terminal_reporter_nothing_is_written(clock: SimpleNamespace) -> None:
+    with show_progress(config(None), "test_it") as progress_line:
+        clock.at = 60
+        progress_line(Progress(1, 50, 10, 0))

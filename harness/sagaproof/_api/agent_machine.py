@@ -18,7 +18,13 @@ from sagaproof._api.ineffective import check_patterns
 from sagaproof._api.kept_tests import in_place_of, names_own_calls, require_faults, require_tools
 from sagaproof._api.machine_declaration import exploration_of_machine, option_warnings, unused_attributes
 from sagaproof._api.machine_results import RESULTS, MachineResult, failure_report, regression_test
-from sagaproof._api.machine_settings import announce, machine_settings, replay_settings, show_progress
+from sagaproof._api.machine_settings import (
+    announce,
+    around_search,
+    machine_settings,
+    replay_settings,
+    show_progress,
+)
 from sagaproof._api.options import ProjectOptions, read_project_options
 from sagaproof._api.registry import SystemSpec
 from sagaproof._api.subjects import subject_of_exploration, systems_of_test
@@ -270,7 +276,7 @@ class AgentMachine(AgentRules):
     @classmethod
     def _run_search(cls, how: settings | None, *, brief: bool) -> MachineResult:
         __tracebackhide__ = True
-        with cls._new_session(searches=True) as session:
+        with around_search(), cls._new_session(searches=True) as session:
             result = MachineResult(session.trials.subject.name, cls, session, {})
             RESULTS.append(result)
             session.budget.on_run = lambda _runs: show_progress(session.progress())

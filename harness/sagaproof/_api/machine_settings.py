@@ -1,7 +1,7 @@
 """Combine the options of an `AgentMachine` with those of the project and of the pytest session."""
 
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import replace
 from typing import Final, NamedTuple
 
@@ -12,6 +12,7 @@ from sagaproof._model.operation import Operation
 from sagaproof._model.redacted_names import shown_names, with_shown_names
 from sagaproof._problems.cause import Cause
 from sagaproof._problems.identity import Accepted
+from sagaproof._report.formatting import plural
 from sagaproof._search.explorer import Progress
 from sagaproof._search.settings import Settings
 
@@ -20,14 +21,15 @@ class Invocation(NamedTuple):
     """The command-line options and the baseline of a pytest session, for the machines of one test.
 
     `has_baseline` says that a baseline is written, or that one has entries for this test. `show` prints a
-    line while the test runs, and `on_progress` updates one, if anybody is watching.
+    line while the test runs, and `on_progress` updates one. `around_search` encloses each machine.
     """
 
     options: Options
     accepted: tuple[Accepted, ...] = ()
     has_baseline: bool = False
-    show: Callable[[str], None] | None = None
-    on_progress: Callable[[Progress], None] | None = None
+    show: Callable[[str], None] = lambda _text: None
+    on_progress: Callable[[Progress], None] = lambda _progress: None
+    around_search: Callable[[], AbstractContextManager[None]] = nullcontext
 
 
 _ACTIVE: Final = [Invocation(Options())]
@@ -43,21 +45,30 @@ def invoked(invocation: Invocation) -> Iterator[None]:
         _ACTIVE.pop()
 
 
+def around_search() -> AbstractContextManager[None]:
+    """Return the context in which the pytest session shows a machine's progress and handles interrupts."""
+    return _ACTIVE[-1].around_search()
+
+
 def announce(cause: Cause, operations: Mapping[str, Operation]) -> None:
     """Tell the user of a problem that a machine has just found."""
-    show = _ACTIVE[-1].show
-    if show is not None:
-        title = with_shown_names(
-            title_of(cause.mistake, cause.step, cause.operation), shown_names(operations)
-        )
-        show(f"found so far: {title}; still searching")
+    title = with_shown_names(title_of(cause.mistake, cause.step, cause.operation), shown_names(operations))
+    announce_text(f"found so far: {title}; still searching")
+
+
+def announce_level(level: str, runs: int) -> None:
+    """Tell the user that a machine has passed a level."""
+    announce_text(f"level {level} passed after {plural(runs, 'run')}")
+
+
+def announce_text(text: str) -> None:
+    """Print a line while a machine searches. In its first seconds, a later line or progress prints it."""
+    _ACTIVE[-1].show(text)
 
 
 def show_progress(progress: Progress) -> None:
     """Tell the user how far the search of a machine is."""
-    on_progress = _ACTIVE[-1].on_progress
-    if on_progress is not None:
-        on_progress(progress)
+    _ACTIVE[-1].on_progress(progress)
 
 
 def machine_settings(project: ProjectOptions, exploration: Exploration) -> Settings:

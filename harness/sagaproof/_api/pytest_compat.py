@@ -55,6 +55,22 @@ def capture_disabled(config: pytest.Config) -> AbstractContextManager[None]:
     return nullcontext() if capture is None else require(capture, "global_and_fixture_disabled")()
 
 
+def receive_last_reports(config: pytest.Config) -> None:
+    """In an interrupted controller of pytest-xdist, stop the workers and log the reports that it would drop.
+
+    A worker that has had no signal interrupts itself five seconds after it is told to stop.
+    """
+    controller = config.pluginmanager.get_plugin("dsession")
+    if (nodes := getattr(controller, "nodemanager", None)) is None:
+        return
+    require(nodes, "teardown_nodes")()
+    events = require(controller, "queue")
+    while not events.empty():
+        name, arguments = events.get()
+        if name == "testreport":
+            require(controller, "worker_testreport")(**arguments)
+
+
 def current_call(body: object) -> TestCall | None:
     """Return what to call in place of a test body while a copy of its item runs."""
     return _calls.get(body)

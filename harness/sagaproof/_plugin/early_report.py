@@ -3,16 +3,13 @@
 import hashlib
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any
 
 import pytest
 
 from sagaproof._api.progress import problem_notice
-from sagaproof._api.pytest_compat import capture_disabled
 from sagaproof._api.report_outputs import Publisher
 from sagaproof._checks.protocol import RunName
 from sagaproof._model.plan import Plan
-from sagaproof._printable import printable
 from sagaproof._report.build.scenario import build
 from sagaproof._report.problems import new_problems
 from sagaproof._report.schema import ScenarioPart
@@ -22,23 +19,12 @@ from sagaproof._search.first_problem import EarlyReport
 from sagaproof.errors import PlanError
 
 
-def live_output(config: pytest.Config, *, always: bool = False) -> Callable[[str], None] | None:
-    """Return a function that prints while a test runs, or None if nobody watches and not `always`."""
-    terminal: Any = config.pluginmanager.get_plugin("terminalreporter")
-    if terminal is None or not (always or terminal.isatty or config.option.verbose > 0):
-        return None
-
-    def write(text: str) -> None:
-        with capture_disabled(config):
-            terminal.write(f"\n{printable(text)}\n", flush=True)
-
-    return write
-
-
-def early_report(item: pytest.Item, publisher: Publisher, *, fail_fast: bool) -> EarlyReport | None:
+def early_report(
+    item: pytest.Item, publisher: Publisher, write: Callable[[str], None], *, fail_fast: bool
+) -> EarlyReport | None:
     """Return the early report of a test, or None if nobody watches and the campaign will not stop early."""
-    write = live_output(item.config)
-    if write is None and not fail_fast:
+    terminal = item.config.pluginmanager.get_plugin("terminalreporter")
+    if not (fail_fast or getattr(terminal, "isatty", False) or item.config.option.verbose > 0):
         return None
     accepted = {entry.problem for entry in publisher.known if entry.covers(item.nodeid)}
 
@@ -46,7 +32,7 @@ def early_report(item: pytest.Item, publisher: Publisher, *, fail_fast: bool) ->
         if any(accepted.intersection(one.cause.unless) for one in campaign.occurrences):
             return False  # the complete search may prove it to be a symptom of an accepted problem
         problems = new_problems(publisher.mark_known(build([Outcome(campaign)])).scenarios[0])
-        if problems and write is not None and not fail_fast:
+        if problems and not fail_fast:
             write(problem_notice(problems[0]))
         return bool(problems)
 

@@ -9,7 +9,7 @@ import pytest
 
 from sagaproof._api.pytest_compat import plain_failure
 from sagaproof._machine.vacuous import VacuousMachine
-from sagaproof._model.notice import harness_error
+from sagaproof._model.notice import Notice, harness_error
 from sagaproof._plugin.regression_file import append_tests
 from sagaproof._plugin.reports import MESSAGES_MAX, CampaignSummary
 from sagaproof._report.check_docs import explain_command
@@ -22,6 +22,10 @@ from sagaproof.errors import SagaproofError
 lazy from sagaproof._machine.run_script import Found
 
 _TOOLS_MAX: Final = 5
+
+
+class MachineInterrupted(BaseException):
+    """Replaces `KeyboardInterrupt` in a machine, since pytest makes no report of an interrupted test."""
 
 
 class MachineSummary(TypedDict):
@@ -132,11 +136,11 @@ def _leaves(error: BaseException) -> list[BaseException]:
 
 
 def _is_problem(error: BaseException) -> bool:
-    return isinstance(error, Found)
+    return isinstance(error, Found | MachineInterrupted)
 
 
 def are_problems(error: BaseException | None) -> bool:
-    """Return whether an exception consists only of problems that a machine found."""
+    """Return whether an exception only stands for the problems that a machine found."""
     return error is not None and all(map(_is_problem, _leaves(error)))
 
 
@@ -145,6 +149,8 @@ def record_failure(campaign: Campaign, error: BaseException) -> None:
     for one in _leaves(error):
         if isinstance(one, SagaproofError):
             Collector(campaign).add(harness_error(one))
+        elif isinstance(one, MachineInterrupted):
+            Collector(campaign).add(Notice("interrupted", "", str(one), fails=True))
         elif not _is_problem(one):
             first_line = str(one).partition("\n")[0]
             Collector(campaign).incomplete(f"the test ended with {type(one).__name__}: {first_line}")
@@ -157,10 +163,10 @@ def machine_failure(error: BaseException, item: pytest.Item, problems: str = "")
     """
     if isinstance(error, SagaproofError):
         text = f"harness error: {error.slug}: {error}\n explain {explain_command(error.slug)}"
-    elif isinstance(error, VacuousMachine):
-        text = f"VacuousMachine: {error}"
     elif problems and are_problems(error):
         text = problems
+    elif isinstance(error, VacuousMachine | MachineInterrupted):
+        text = f"{type(error).__name__}: {error}"
     else:
         return None
     return plain_failure(text, item.location[0], (item.location[1] or 0) + 1)

@@ -16,7 +16,6 @@ from sagaproof._api.subjects import systems_of_test
 from sagaproof._model.operation import event_source
 from sagaproof._model.plan import Plan
 from sagaproof._model.redacted_names import respelled
-from sagaproof._plugin.early_report import live_output
 from sagaproof._problems.identity import Accepted
 from sagaproof._search.settings import Settings
 from sagaproof._world.system import System
@@ -66,7 +65,7 @@ class PytestOptions:
             Accepted(entry.problem, entry.operations) for entry in entries if entry.problem is not None
         ]
         has_baseline = bool(entries) or publisher.write_baseline is not None
-        return Invocation(self._command_line, tuple(accepted), has_baseline, live_output(self._config))
+        return Invocation(self._command_line, tuple(accepted), has_baseline)
 
     def _path(self, name: str) -> Path | None:
         """Resolve a path from the command line against the working directory, else against the project."""

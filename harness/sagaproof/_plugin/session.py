@@ -2,6 +2,7 @@
 
 import inspect
 import re
+import sys
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
@@ -14,15 +15,16 @@ from sagaproof._api.campaigns import failed_campaign, plan_did_not_apply, run_ca
 from sagaproof._api.explored_test import Exploration, exploration_of
 from sagaproof._api.failure import CampaignFailed, failure_text, first_line
 from sagaproof._api.ineffective import fixture_warnings
-from sagaproof._api.machine_settings import invoked
+from sagaproof._api.machine_settings import Invocation, invoked
 from sagaproof._api.options import merge_hosts
-from sagaproof._api.progress import Forecast, ProgressLine
+from sagaproof._api.progress import SLOW_S, ProgressLine
 from sagaproof._api.pytest_compat import (
     ItemRuns,
     capture_disabled,
     is_copy,
     per_test_fixtures,
     plain_failure,
+    receive_last_reports,
     uses_our_world,
 )
 from sagaproof._api.report_outputs import Publisher
@@ -34,8 +36,9 @@ from sagaproof._intercept.network_guard import LeakGuard
 from sagaproof._intercept.world_handle import WorldHandle, mounts_of
 from sagaproof._model.notice import skipped_checks
 from sagaproof._model.plan import EMPTY
-from sagaproof._plugin.early_report import early_report, live_output, remember_failures
+from sagaproof._plugin.early_report import early_report, remember_failures
 from sagaproof._plugin.machines import (
+    MachineInterrupted,
     MachineSummary,
     are_problems,
     keep_findings,
@@ -53,7 +56,7 @@ from sagaproof._report.files import reserved
 from sagaproof._report.json_file import as_json
 from sagaproof._report.redactor import Redactor
 from sagaproof._report.schema import Report, ScenarioPart
-from sagaproof._report.tool_table import tool_lines
+from sagaproof._sandbox.ctrl_c import sigterm_as_ctrl_c
 from sagaproof._search.campaign import Campaign
 from sagaproof._search.collector import Collector
 from sagaproof._search.expected_findings import Outcome
@@ -70,6 +73,7 @@ if TYPE_CHECKING:
 _NAME = "sagaproof-session"
 _WIDTH_MAX = 110
 _CALLS_MAX = 1_000_000
+_LOG_INTERVAL_S = 30.0
 COMPLETED = {pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED, pytest.ExitCode.NO_TESTS_COLLECTED}
 _CAMPAIGN = pytest.StashKey[Campaign]()
 
@@ -104,6 +108,9 @@ class PytestSession:
         stack = ExitStack()
         stack.enter_context(watching_patches())
         config.add_cleanup(stack.close)
+        self._interruptible = partial(sigterm_as_ctrl_c, stack.callback)
+        if config.getoption("dist", "no") != "no" and config.getoption("tx"):  # the controller of xdist
+            stack.enter_context(self._interruptible())
         self.listeners: list[Callable[[Report], object]] = []
         """Called with the report of each campaign that this process runs."""
         self._final_lines: list[str] = []
@@ -210,13 +217,26 @@ class PytestSession:
 
     @contextmanager
     def _for_machines(self, item: pytest.Item) -> Iterator[None]:
-        """Give any machine that a test runs the options of the session, and a line for its progress."""
+        """Give any machine that a test runs the options of the session."""
         if self._options is None:
             yield
             return
         invocation = self._options.invocation_for(item.nodeid)
-        with show_progress(self._config) as line, invoked(invocation._replace(on_progress=line)):
+        with invoked(invocation._replace(around_search=partial(self._around_machine, item, invocation))):
             yield
+
+    @contextmanager
+    def _around_machine(self, item: pytest.Item, invocation: Invocation) -> Iterator[None]:
+        try:
+            with (
+                self._interruptible(),
+                show_progress(self._config, item.nodeid, logs_after_s=SLOW_S) as line,
+                invoked(invocation._replace(show=line.say, on_progress=line)),
+            ):
+                yield
+        except KeyboardInterrupt:
+            item.session.shouldstop = "interrupted while exploring"
+            raise MachineInterrupted("interrupted, so examples may not be shrunk") from None
 
     # Explored tests -------------------------------------------------------------------------------------
 
@@ -289,15 +309,15 @@ class PytestSession:
             return failed_campaign(item.nodeid, settings, error)
         self._running = world
         try:
-            early = early_report(item, self.session_report.publisher, fail_fast=settings.fail_fast)
-            with show_progress(self._config) as progress_line:
+            with self._interruptible(), show_progress(self._config, item.nodeid) as line:
+                publisher = self.session_report.publisher
                 campaign = run_campaign(
                     subject,
                     settings,
                     options.selection,
                     world=world,
-                    on_progress=_with_forecast(item, progress_line),
-                    early=early,
+                    on_progress=line,
+                    early=early_report(item, publisher, line.write, fail_fast=settings.fail_fast),
                     staged_above=options.staged_above(exploration),
                     forecasts=True,
                 )
@@ -426,7 +446,7 @@ class PytestSession:
             summaries.append(
                 {
                     "name": part.name,
-                    "result": result.as_json(),
+                    "result": result.as_json() | {"incomplete": list(part.incomplete)},
                     "campaign": self._summary_of(whole),
                     "kept": result.tests_to_keep(),
                 }
@@ -434,7 +454,8 @@ class PytestSession:
             for listener in self.listeners:
                 listener(whole)
         report.sagaproof_machines = summaries  # type: ignore[attr-defined]  # travels with the report
-        if error is not None and report.failed and hasattr(getattr(item, "cls", None), "sagaproof_machine"):
+        is_case = hasattr(getattr(item, "cls", None), "sagaproof_machine")
+        if error is not None and report.failed and (is_case or isinstance(error, MachineInterrupted)):
             self._word_failure(item, report, error, part)
         self._redact(report, campaign, error)
 
@@ -443,20 +464,12 @@ class PytestSession:
     ) -> None:
         if part is not None and part.findings and not part.exit_code and are_problems(error):
             report.outcome, report.longrepr = "passed", None  # the baseline accepts them all
-        elif self._config.option.verbose < 2:
+        elif self._config.option.verbose < 2 or isinstance(error, MachineInterrupted):
             problems = "" if part is None else printable(self._failure_text(part))
             failure = machine_failure(error, item, problems)
             if failure is not None:
                 report.longrepr = failure
                 self._omit_captured_output(report)
-
-    def show_interrupted(self, result: MachineResult) -> None:
-        """Add to the summary what a machine had found when the user interrupted it."""
-        campaign = result.campaign(result.name)
-        Collector(campaign).incomplete("interrupted, so examples may not be shrunk")
-        (part,) = self.report_of(campaign).scenarios
-        self._final_lines.append(f"{result.name}  {self._failure_text(part)}")
-        self._final_lines += [f"  {line}" for line in tool_lines(part.tools, verbose=True)]
 
     def record_machines(self, summaries: Sequence[MachineSummary]) -> None:
         """Record the results of machines that ran in this process or in a worker."""
@@ -472,6 +485,9 @@ class PytestSession:
             write_results(self._options.report, machines)
 
     # The end of the session -----------------------------------------------------------------------------
+
+    def pytest_keyboard_interrupt(self) -> None:
+        receive_last_reports(self._config)
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
@@ -574,35 +590,33 @@ def _without_traceback(item: pytest.Item, failure: Any) -> Iterator[None]:
         yield
 
 
-def _with_forecast(item: pytest.Item, progress_line: ProgressLine | None) -> Forecast | ProgressLine | None:
-    """Add the forecast of a long campaign to a progress callback. It is printed in the log of CI too."""
-    write = live_output(item.config, always=True)
-    if write is None:
-        return progress_line
-    return Forecast(lambda text: write(f"{item.nodeid}: {text}"), progress_line)
-
-
 @contextmanager
-def show_progress(config: pytest.Config) -> Iterator[ProgressLine | None]:
-    """Yield a progress callback, or None without a terminal. Erase the line on exit."""
+def show_progress(
+    config: pytest.Config, name: str, *, logs_after_s: float = _LOG_INTERVAL_S
+) -> Iterator[ProgressLine]:
+    """Yield the progress callback of a test. A terminal gets one line, which is erased on exit."""
     terminal: Any = config.pluginmanager.get_plugin("terminalreporter")
-    if terminal is None or not terminal.isatty:
-        yield None
-        return
+    is_worker = hasattr(config, "workerinput")  # only its standard error reaches the user
+    start = "\n"
 
-    def show(line: str) -> None:
+    def write(text: str, end: str = "\n") -> None:
+        nonlocal start
         with capture_disabled(config):
-            if not progress_line.shown:
-                terminal.write("\n")
-            terminal.rewrite(line[:width], erase=True)
-            if not line:
-                terminal.write("\r")
-            terminal.flush()
+            if file := sys.stderr if is_worker else terminal:
+                file.write(f"{start}{printable(text)}{end}")
+                file.flush()
+        start = "\n" if is_worker else "" if end else f"\r{' ' * len(text)}\r"
 
+    def log(text: str) -> None:
+        write(f"{name}: {text}")
+
+    if is_worker or terminal is None or not terminal.isatty:
+        yield ProgressLine(log, log, after_s=logs_after_s, every_s=_LOG_INTERVAL_S)
+        return
     width = config.get_terminal_writer().fullwidth - 1
-    progress_line = ProgressLine(lambda line: show(f"sagaproof: {line}"))
+    progress_line = ProgressLine(lambda line: write(f"sagaproof: {line}"[:width], end=""), log)
     try:
         yield progress_line
     finally:
         if progress_line.shown:
-            show("")
+            write("", end="")
