@@ -120,6 +120,14 @@ def test_a_machine_announces_levels_and_other_news(example, monkeypatch):
     assert_any_message(list(set(lines)), "basic", 58)
 
 
+def test_an_interrupted_machine_does_not_blame_the_tools_that_it_has_not_reached(example):
+    interrupted = MACHINE.replace("def teardown(self):", "def __init__(self):").replace(
+        'print("chatter")', "raise KeyboardInterrupt"
+    )
+    ran = example({"test_it": AGENT + interrupted}).run(ctrl_c=True).came_to(2, failed=1)
+    ran.does_not_say("never had an effect")
+
+
 def test_an_interrupted_machine_shows_what_it_has_found(example):
     interrupted = MACHINE.replace('print("chatter")', "if self._session.seen: raise KeyboardInterrupt")
     output = example({"test_it": AGENT + interrupted}).run("-rN", ctrl_c=True).came_to(2, failed=1).output

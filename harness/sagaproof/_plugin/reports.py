@@ -13,7 +13,7 @@ from sagaproof._report.gates import Gates
 from sagaproof._report.json_file import from_json
 from sagaproof._report.problems import problems_of
 from sagaproof._report.schema import CodePart, GatePart, Report, ScenarioPart
-from sagaproof._report.text.checked import Checked, checked_by, checked_line, total_line
+from sagaproof._report.text.checked import Checked, checked_by, checked_line, is_unfinished, total_line
 from sagaproof._report.text.lines import accepted_lines, level_line, sometimes_lines
 from sagaproof._report.text.messages import effect_warnings, gap_names, notice_messages
 from sagaproof._report.text.trace import replay_lines
@@ -90,7 +90,7 @@ class CampaignSummary(TypedDict):
     """The result of a campaign as attached to a test report. It is plain JSON for pytest-xdist.
 
     `messages` has the lines that the terminal summary may show, by their kind. `checked` is set for a pass.
-    `idle_tools` are the write tools of a machine that never had an effect.
+    `idle_tools` are the write tools of a machine that had no effect in a complete search.
     """
 
     status: str
@@ -141,7 +141,7 @@ def summarize_campaign(
         "checked": checked_by(part),
         "covered": part.cells.covered,
         "coverable": part.cells.coverable,
-        "idle_tools": [tool.name for tool in part.tools if not tool.is_exercised],
+        "idle_tools": [tool.name for tool in part.tools if not (tool.is_exercised or is_unfinished(part))],
         "gaps": gap_names(part),
         "calls": [] if part.replayed is None or part.findings else replay_lines(part.replayed),
         "sometimes": sometimes_lines(part),
