@@ -363,3 +363,25 @@ def test_a_budget_fails_the_gate_and_not_the_machine(example):
     made.run("--saga-fail-under=100").came_to(0, passed=1)
     ran = made.run("--saga-fail-under=100", "--saga-runs=1")
     ran.came_to(1, passed=1).shows(r"no problems; covered \d+ of \d+ cells", "gate not passed")
+
+
+def test_workers_may_be_auto_in_each_place(example: Callable[..., Any]) -> None:
+    test = """
+        from sagaproof import AgentMachine, explore
+        from sagaproof._api.options import auto_workers
+        from shop import Shop, read_only
+
+        class Agent(AgentMachine):
+            agent = staticmethod(lambda: None)
+            options = {"workers": "auto"}
+
+        def test_machine():
+            assert Agent._subject()[1].workers == auto_workers()
+
+        @explore(systems=[Shop], faults=1, workers="auto")
+        def test_explored(world):
+            return read_only()
+    """
+    made = example({"test_it": test, "pyproject.toml": '[tool.sagaproof]\nworkers = "auto"'})
+    made.run("--saga-workers=auto").came_to(0, passed=2)
+    assert made.command("run", "test_it.py::test_explored", "--workers", "auto").result.ret == 0

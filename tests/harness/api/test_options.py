@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 from tests.messages import assert_any_message, raises_message
+from tests.stdlib_patches import patch_for_sagaproof
 
 from _sagaproof_options import parse_arguments
 from sagaproof import explore
-from sagaproof._api import options as options_module
 from sagaproof._api.failure import CampaignFailed
 from sagaproof._api.options import (
     Options,
@@ -31,7 +31,7 @@ def test_without_options_the_settings_are_the_usual_ones() -> None:
 def test_auto_workers_share_the_cores_with_xdist(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, cores: int | None, xdist: str, workers: int
 ) -> None:
-    monkeypatch.setattr(options_module.os, "process_cpu_count", lambda: cores)
+    patch_for_sagaproof(monkeypatch, "os.process_cpu_count", lambda: cores)
     monkeypatch.setenv("PYTEST_XDIST_WORKER_COUNT", xdist)
     (tmp_path / "pyproject.toml").write_text('[tool.sagaproof]\nworkers = "auto"')
 
