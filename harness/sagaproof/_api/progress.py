@@ -71,10 +71,9 @@ class ProgressLine:
         if now >= self._next:
             self._next, self.shown = now + self._every_s, True
             which = f"with {plural(progress.k, 'fault')}" if left == progress.left else "in all"
-            self._show(
-                f"{progress.runs} runs, {plural(progress.findings, 'finding')}; {left} more {which}"
-                f"{f', about {seconds:.0f} s' if seconds > 0 else ''} ({now - self._began:.0f} s so far)"
-            )
+            rest = f"; {left} more {which}{f', about {seconds:.0f} s' if seconds > 0 else ''}" if left else ""
+            found = plural(progress.findings, "finding")
+            self._show(f"{progress.runs} runs, {found}{rest} ({now - self._began:.0f} s so far)")
 
 
 def _forecast(settings: Settings, seconds: float) -> str:

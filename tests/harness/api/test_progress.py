@@ -52,6 +52,13 @@ def test_the_estimate_is_for_the_whole_search_at_its_whole_pace() -> None:
     assert_message(lines[-1], "100 runs", "400", "40 s", "10 s")
 
 
+def test_without_an_estimate_the_line_has_none() -> None:
+    lines = list[str]()
+    ProgressLine(lines.append, after_s=0, now=Watch())(Progress(0, 40, 0, 0))
+
+    assert_message(lines[0], "40 runs")
+
+
 def test_lines_are_held_back_for_two_seconds() -> None:
     watch, lines = Watch(), list[str]()
     ticker = ProgressLine(lambda _line: None, lines.append, now=watch)
