@@ -20,6 +20,7 @@ from sagaproof._api.machine_declaration import exploration_of_machine, option_wa
 from sagaproof._api.machine_results import RESULTS, MachineResult, failure_report, regression_test
 from sagaproof._api.machine_settings import (
     announce,
+    announce_text,
     around_search,
     machine_settings,
     replay_settings,
@@ -279,7 +280,8 @@ class AgentMachine(AgentRules):
         with around_search(), cls._new_session(searches=True) as session:
             result = MachineResult(session.trials.subject.name, cls, session, {})
             RESULTS.append(result)
-            session.budget.on_run = lambda _runs: show_progress(session.progress())
+            session.budget.on_run = lambda: show_progress(session.progress())
+            session.on_news = announce_text
             session.on_problem = partial(announce, operations=session.trials.runner.world.state.operations)
             try:
                 cls._search_into(result, at_leisure(how or usual()), brief=brief)
@@ -317,9 +319,8 @@ class AgentMachine(AgentRules):
     def _new_session(cls, *, searches: bool = False) -> Iterator[Session]:
         with cls._levels(stages_of) as levels:
             trials = levels[-1]
-            budget = Budget(
-                trials.settings, trials.runner, lambda runs: show_progress(Progress(0, runs, 0, 0))
-            )
+            budget = Budget(trials.settings, trials.runner)
+            budget.on_run = lambda: show_progress(Progress(0, budget.runs, 0, 0))
             if searches:
                 trials.before_probe = budget.allow_run
             for text in (*trials.subject.warnings, *option_warnings(cls.options)):

@@ -12,7 +12,6 @@ from sagaproof._model.operation import Operation
 from sagaproof._model.redacted_names import shown_names, with_shown_names
 from sagaproof._problems.cause import Cause
 from sagaproof._problems.identity import Accepted
-from sagaproof._report.formatting import plural
 from sagaproof._search.explorer import Progress
 from sagaproof._search.settings import Settings
 
@@ -54,11 +53,6 @@ def announce(cause: Cause, operations: Mapping[str, Operation]) -> None:
     """Tell the user of a problem that a machine has just found."""
     title = with_shown_names(title_of(cause.mistake, cause.step, cause.operation), shown_names(operations))
     announce_text(f"found so far: {title}; still searching")
-
-
-def announce_level(level: str, runs: int) -> None:
-    """Tell the user that a machine has passed a level."""
-    announce_text(f"level {level} passed after {plural(runs, 'run')}")
 
 
 def announce_text(text: str) -> None:

@@ -12,12 +12,12 @@ class SearchStopped(BaseException):
 
 
 class Budget:
-    """`runs_in_workers` are those that the runner of this process has not counted."""
+    """`runs_in_workers` are those that the runner of this process has not counted. `on_run` shows progress."""
 
-    def __init__(self, settings: Settings, runner: Runner, on_run: Callable[[int], None]) -> None:
+    def __init__(self, settings: Settings, runner: Runner) -> None:
         self.runs_in_workers = 0
         self.is_used_up = False
-        self.on_run = on_run
+        self.on_run: Callable[[], None] = lambda: None
         self._settings = settings
         self._runner = runner
         self._began = real_time.monotonic()
@@ -40,7 +40,7 @@ class Budget:
 
     def allow_run(self) -> None:
         """Raise `SearchStopped` unless there is room for another run."""
-        self.on_run(self.runs)
+        self.on_run()
         if self.is_out_of_time or not self.runs_left:
             self.is_used_up = True
             raise SearchStopped

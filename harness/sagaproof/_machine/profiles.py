@@ -15,7 +15,7 @@ PROFILES: Final[Mapping[str, Mapping[str, Any]]] = {
     "ci": {"max_examples": 400, "stateful_step_count": 12, "derandomize": True},
     "nightly": {"max_examples": 5000, "stateful_step_count": 20},
 }
-"""How much a machine tries, by the profile of Hypothesis that is loaded; others count as `default`."""
+"""How much a machine tries, by the profile of Hypothesis that is loaded."""
 
 _UNSET: Final = {"max_examples": 100, "stateful_step_count": 50, "derandomize": False}
 """The defaults of Hypothesis. It does not record which values a profile has set, so these count as unset."""
@@ -44,6 +44,8 @@ def usual() -> settings:
     profile, ours = settings.get_profile(name), PROFILES.get(name, PROFILES["default"])
     if name != "nightly" or profile is not settings.get_profile("default"):  # or else `register` made it
         ours = {key: value for key, value in ours.items() if getattr(profile, key) == _UNSET[key]}
+    if name not in PROFILES:  # the project's own profile has as many examples as it gives other tests
+        ours = {key: value for key, value in ours.items() if key != "max_examples"}
     return settings(profile, **ours)
 
 

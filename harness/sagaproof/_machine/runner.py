@@ -32,7 +32,7 @@ from sagaproof._machine.three_rules import judge_three_rules
 from sagaproof._machine.tool_table import tabulate_tools
 from sagaproof._model.history import History
 from sagaproof._model.notice import note
-from sagaproof._report.formatting import plural
+from sagaproof._report.formatting import listed, plural
 from sagaproof._search.stages import failed_level_note
 from sagaproof.errors import SagaproofError
 
@@ -135,6 +135,9 @@ class _Search:
         session.runs_due = sum(examples)
         if self._has_sequences:
             judge_three_rules(session, self._sequences)
+            if session.failing is None and session.rules.judged:
+                judged = listed(sorted(session.rules.judged))
+                session.on_news(f"no violation of {judged} in the first {plural(session.budget.runs, 'run')}")
             tabulate_tools(session)
             session.has_tried_tools = True
             self._count(self._sequences.between_steps())
@@ -149,7 +152,7 @@ class _Search:
             if session.failing is not None and not results.trials.settings.has_baseline:
                 return
             if level != own:
-                session.on_news(f"level {results.name} has passed")
+                session.on_news(f"level {results.name} passed after {plural(session.budget.runs, 'run')}")
         session.is_complete = True
 
     def _is_futile(self) -> bool:

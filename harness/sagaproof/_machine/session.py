@@ -171,6 +171,7 @@ class Session:
     def _before_run(self) -> None:
         """Raise `SearchStopped` if the search knows enough, or its budget is used up."""
         if not self.is_searching or self._is_shrinking:
+            self.budget.on_run()
             return
         if self.stops_at_first and any(level.has_specific_problem for level in self.levels):
             raise SearchStopped
@@ -374,11 +375,11 @@ class Session:
 
     def progress(self) -> Progress:
         """Return how far the search is. The runs of open cells reveal about as many further ones."""
-        expected = min(self.runs_due + 2 * len(self.cells), self.budget.runs_left)
-        problems = len(self.failing.seen) if self.failing else 0
-        return Progress(
-            0, self.budget.runs, self.runs_due, problems, expected, self.levels[-1].trials.settings
+        expected = (
+            0 if self._last_run < inf else min(self.runs_due + 2 * len(self.cells), self.budget.runs_left)
         )
+        problems = len(self.failing.seen) if self.failing else 0
+        return Progress(0, self.budget.runs, 0, problems, expected, self.levels[-1].trials.settings)
 
     def unmodelled_gaps(self) -> Iterator[tuple[str, str]]:
         """Yield the text and the name of a gap for each request that a dialect does not model."""

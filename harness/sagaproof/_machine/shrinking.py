@@ -61,6 +61,7 @@ class _Shrinker:
         return self._trials.runs > self._run_limit or self._budget.is_out_of_time
 
     def _fault_free(self, script: Script) -> History:
+        self._budget.on_run()
         if repr(script) not in self._fault_free_runs:
             self._fault_free_runs[repr(script)] = self._trials.fault_free(script)
         return self._fault_free_runs[repr(script)]
