@@ -7,10 +7,11 @@ that were not compensated, and `residue` has those of them that need attention. 
 
 import copy
 from collections import Counter
-from collections.abc import Hashable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterator, Mapping
 from dataclasses import KW_ONLY, dataclass, fields
-from functools import cached_property
+from functools import cached_property, wraps
 from typing import Any, Final
+from weakref import WeakKeyDictionary
 
 from sagaproof._model.changes import Field, FieldWrite, field_changes
 from sagaproof._model.claim import Claim, Ending
@@ -54,7 +55,7 @@ from sagaproof._model.tool_calls import is_requested_undo, requests_behind
 from sagaproof._model.traces import Traces
 from sagaproof._words import makes_final
 
-__all__ = ["Arrival", "Call", "History", "amended"]
+__all__ = ["Arrival", "Call", "History", "amended", "once_per_history"]
 
 
 _NOT_IN_BARE: Final = frozenset(
@@ -823,6 +824,19 @@ def amended(history: History, **views: object) -> History:
     if history.twin is history:
         copied.twin = copied
     return copied
+
+
+def once_per_history[T](derive: Callable[[History], T]) -> Callable[[History], T]:
+    """Keep a function's result while its history lives. The result is shared, and must not refer to it."""
+    known: WeakKeyDictionary[History, T] = WeakKeyDictionary()
+
+    @wraps(derive)
+    def derived(history: History) -> T:
+        if history not in known:
+            known[history] = derive(history)
+        return known[history]
+
+    return derived
 
 
 def _is_step(operation: Operation) -> bool:

@@ -22,7 +22,8 @@ def fallbacks_taken(history: History, settings: Settings) -> tuple[Fallback, ...
     """Return the fallbacks that the faults of a run have caused."""
     if not unusual_steps(history):
         return ()
-    return fallbacks_of(amended(history, fallbacks=settings.fallbacks)).taken
+    is_declared = history.fallbacks == settings.fallbacks  # a copy would be searched again
+    return fallbacks_of(history if is_declared else amended(history, fallbacks=settings.fallbacks)).taken
 
 
 def new_points(history: History, settings: Settings) -> set[Point]:

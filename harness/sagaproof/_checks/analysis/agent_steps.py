@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from sagaproof._checks.analysis.crash import has_died
 from sagaproof._model.event import Died, GaveUp, Restarted, ToolRequested, ToolReturned
-from sagaproof._model.history import Arrival, Call, History
+from sagaproof._model.history import Arrival, Call, History, once_per_history
 from sagaproof._model.mentions import mentions, mentions_call_id
 from sagaproof._model.point import Phase
 from sagaproof._model.tool_calls import possible_makers
@@ -155,6 +155,7 @@ class ToolStep:
         return any(request.since < at < request.until for request in self.requests)
 
 
+@once_per_history
 def steps_of(history: History) -> list[ToolStep]:
     """Return the steps in the order of their first requests."""
     steps = _requested_steps(history)
@@ -226,7 +227,7 @@ def is_of_failed_tool(history: History, undo: Call) -> bool:
     if not history.asked_at or undo.undoes is None or undo.undoes.call is None:
         return False
     began = history.calls[undo.undoes.call].started
-    requests = (request for step in _requested_steps(history) for request in step.requests)
+    requests = (request for step in steps_of(history) for request in step.requests)
     return any(
         request.since < began < undo.started < request.until and request.outcome in {"failed", "unknown"}
         for request in requests

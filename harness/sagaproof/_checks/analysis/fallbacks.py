@@ -9,7 +9,6 @@ same operation for another object or at another service, or one that the test de
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
-from weakref import WeakKeyDictionary
 
 from sagaproof._checks.analysis.unusual_steps import (
     other_choices,
@@ -19,7 +18,7 @@ from sagaproof._checks.analysis.unusual_steps import (
 )
 from sagaproof._model.claim import Claim
 from sagaproof._model.event import ToolRequested
-from sagaproof._model.history import Call, History
+from sagaproof._model.history import Call, History, once_per_history
 from sagaproof._model.loops import place_of
 from sagaproof._model.mentions import mentions, words_of
 from sagaproof._model.overlap import are_concurrent
@@ -58,16 +57,12 @@ class Fallbacks(NamedTuple):
 
 
 _NONE: Final = Fallbacks()
-_FOUND: Final[WeakKeyDictionary[History, Fallbacks]] = WeakKeyDictionary()
 
 
+@once_per_history
 def fallbacks_of(history: History) -> Fallbacks:
     """Return the other ways that a run has taken."""
-    if history.smooth:
-        return _NONE
-    if history not in _FOUND:
-        _FOUND[history] = _Search(history).fallbacks()
-    return _FOUND[history]
+    return _NONE if history.smooth else _Search(history).fallbacks()
 
 
 def is_declared(history: History, call: Call, earlier: Call) -> bool:

@@ -3,10 +3,8 @@
 import re
 from collections import Counter
 from collections.abc import Iterator
-from typing import Final
-from weakref import WeakKeyDictionary
 
-from sagaproof._model.history import Call, History
+from sagaproof._model.history import Call, History, once_per_history
 from sagaproof._model.mentions import words_of
 from sagaproof._model.operation import EffectClass
 from sagaproof._wire.normalize import leaves, plain
@@ -20,8 +18,6 @@ from sagaproof._words import (
     mentions_trouble,
     role_of_argument,
 )
-
-_UNUSUAL: Final[WeakKeyDictionary[History, list[Call]]] = WeakKeyDictionary()
 
 
 def steps_in(history: History) -> list[Call]:
@@ -43,9 +39,12 @@ def unusual_steps(history: History) -> list[Call]:
     fault_free = history.twin
     if fault_free is None or fault_free is history or history.smooth:
         return []
-    if history not in _UNUSUAL:
-        _UNUSUAL[history] = list(_beyond(history, fault_free))
-    return _UNUSUAL[history]
+    return _all_beyond(history)
+
+
+@once_per_history
+def _all_beyond(history: History) -> list[Call]:
+    return list(_beyond(history, history.twin or history))
 
 
 def _beyond(history: History, fault_free: History) -> Iterator[Call]:

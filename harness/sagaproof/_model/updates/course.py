@@ -5,7 +5,6 @@ from collections import Counter
 from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, field
 from typing import Final
-from weakref import WeakKeyDictionary
 
 from sagaproof._model.changes import FieldChange
 from sagaproof._model.claim import Claim
@@ -19,7 +18,7 @@ from sagaproof._model.event import (
     ToolRequested,
     ToolReturned,
 )
-from sagaproof._model.history import Call, History
+from sagaproof._model.history import Call, History, once_per_history
 from sagaproof._model.masking import mask
 from sagaproof._model.operation import MCP_RESULT, EffectClass, Operation
 from sagaproof._model.point import Phase
@@ -30,8 +29,6 @@ from sagaproof._model.updates.writes import WriteAttempt, request_of
 _BOUNDS: Final = frozenset({ToolRequested, ToolReturned, Died, Restarted, Redelivered})
 
 _DIGITS: Final = 9
-
-_USUAL: Final[WeakKeyDictionary[History, dict[Hashable, Counter[Hashable]]]] = WeakKeyDictionary()
 
 
 @dataclass(slots=True, eq=False)
@@ -244,10 +241,9 @@ def _value_or_amount(change: FieldChange) -> object:
     return after
 
 
+@once_per_history
 def _usual_writes(fault_free: History) -> dict[Hashable, Counter[Hashable]]:
-    if fault_free not in _USUAL:
-        _USUAL[fault_free] = Course(fault_free, None).steps()
-    return _USUAL[fault_free]
+    return Course(fault_free, None).steps()
 
 
 def _is_lost_result(event: object) -> bool:
