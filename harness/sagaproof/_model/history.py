@@ -618,11 +618,7 @@ class History:
         This omits commits, marks, `routine` calls, the closing of an escalation, the undo of an undo, and an
         undo that an agent's model requests as a step.
         """
-        return [
-            call
-            for call in self.calls
-            if call.arrivals[0].called.phase is Phase.UNDO and self._compensates(call)
-        ]
+        return [call for call in self.calls if call.phase is Phase.UNDO and self._compensates(call)]
 
     @cached_property
     def compensations(self) -> list[Call]:

@@ -34,36 +34,36 @@ class Arrival:
 class Call:
     """A logical call with all its attempts. `answered` is the position of its first success, or -1."""
 
-    __slots__ = ("answered", "arrivals", "effects", "index", "landed", "operation", "rejections")
+    __slots__ = (
+        "answered",
+        "arrivals",
+        "effects",
+        "first",
+        "index",
+        "landed",
+        "operation",
+        "phase",
+        "rejections",
+        "started",
+        "undoes",
+    )
 
-    def __init__(self, index: int, operation: Operation) -> None:
-        self.index = index
+    def __init__(self, started: int, first: Called, operation: Operation) -> None:
+        self.index = first.call
+        self.first = first
+        """The event of the first attempt."""
+        self.started = started
+        """The position of the first attempt in the history."""
+        self.phase: Phase = first.phase
+        """The purpose of the call."""
+        self.undoes: Binding | None = first.undoes
+        """The call and effect that it was meant to compensate."""
         self.operation = operation
         self.arrivals: list[Arrival] = []
         self.effects: list[Effect] = []
         self.rejections: list[Rejected] = []
         self.landed: list[Landed] = []
         self.answered = -1
-
-    @property
-    def first(self) -> Called:
-        """The event of the first attempt."""
-        return self.arrivals[0].called
-
-    @property
-    def started(self) -> int:
-        """The position of the first attempt in the history."""
-        return self.arrivals[0].position
-
-    @property
-    def phase(self) -> Phase:
-        """The purpose of the call."""
-        return self.first.phase
-
-    @property
-    def undoes(self) -> Binding | None:
-        """The call and effect that it was meant to compensate."""
-        return self.first.undoes
 
     @property
     def sets_fields(self) -> bool:
@@ -134,7 +134,7 @@ class Index:
             if type(event) is Called:
                 # Calls are numbered in the order of their first attempts.
                 if event.call == len(calls):
-                    calls.append(Call(event.call, self._operation_of(event, operations)))
+                    calls.append(Call(position, event, self._operation_of(event, operations)))
                 calls[event.call].arrivals.append(Arrival(position, event))
                 failed += 1  # until it succeeds, since an attempt may get no response at all
             elif type(event) is Responded:
