@@ -4,11 +4,12 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from sagaproof._machine.run_script import ScriptRun, classes_by_point
+from sagaproof._machine.run_script import ScriptRun
 from sagaproof._machine.tool_effects import activity_in, without_closing_calls
 from sagaproof._model.event import ToolRequested, ToolReturned
 from sagaproof._model.history import History
 from sagaproof._run.unmodelled import assumed_route
+from sagaproof._search.candidates import classes_of
 
 
 def _reason(error: str) -> str:
@@ -137,9 +138,8 @@ class Tables:
             self.why_not.setdefault(rule, Counter())[f"{request.tool}: {_reason(result.text)}"] += 1
 
     def _faults(self, trial: ScriptRun) -> None:
-        classes = classes_by_point(trial.history)
-        for injection in trial.plan:
-            step = self.steps.setdefault(str(classes[injection.point]), StepCount())
+        for where in classes_of(trial.history, trial.plan):
+            step = self.steps.setdefault(str(where), StepCount())
             step.injected += 1
             if trial.violated:
                 step.violated += 1

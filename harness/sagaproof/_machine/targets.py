@@ -190,10 +190,11 @@ def _points_of(history: History) -> Iterator[_Point]:
         elif isinstance(event, Relayed):  # it carries the results of tool calls that may have returned
             yield _Point(event, position, tuple(last_turn))
         elif isinstance(event, AtPoint):
-            makers = list(pending.values())
-            if isinstance(event, Called):
-                makers = list(possible_makers(makers, event.key, event.tool))
-            yield _Point(event, position, tuple(at for at, request in pending.items() if request in makers))
+            requests = tuple(pending)
+            if len(requests) > 1 and isinstance(event, Called):
+                makers = possible_makers(list(pending.values()), event.key, event.tool)
+                requests = tuple(at for at, request in pending.items() if request in makers)
+            yield _Point(event, position, requests)
 
 
 def _turns_by_call_id(script: Script) -> dict[str, int]:

@@ -73,6 +73,8 @@ def without_closing_calls(
     the one that sends the reply. But the application makes the `usual` calls even if the model calls no tool.
     Those that came neither before the first turn nor after this one are the last calls of their kind in it.
     """
+    if not usual:
+        return list(events[turn])
     opening = takewhile(lambda event: not isinstance(event, ToolRequested), events)
     missing = usual - count_calls([*opening, *events[turn.stop :]], operations)
     closing = set()

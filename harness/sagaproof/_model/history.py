@@ -403,7 +403,7 @@ class History:
     @cached_property
     def differences(self) -> list[Difference]:
         """How the final rows of services differ from the initial ones, apart from the environment."""
-        not_steps = {name for name, operation in self.operations.items() if not _is_step(operation)}
+        not_steps = {effect.full for effect in self.effects if not _is_step(self.operations[effect.full])}
         changed = differences(self.events, self.tables, not_steps)
         if self.shown.gone:
             changed = [row for row in changed if row.effect not in self.shown.gone]

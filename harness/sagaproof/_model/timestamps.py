@@ -105,19 +105,17 @@ def _is_close(one: _Stamp, other: _Stamp, drift: Drift) -> bool:
 
 def _shape(value: object, stamps: list[_Stamp]) -> object:
     """The value with each timestamp replaced by a placeholder and appended to `stamps`."""
-    if isinstance(value, dt.date):
-        value = value.isoformat()
-    if isinstance(value, str):
-        text, found = _split_text(value)
-        stamps.extend(found)
+    if isinstance(value, (str, dt.date)):
+        text, found = _split_text(value if isinstance(value, str) else value.isoformat())
+        stamps += found
         return text
-    if isinstance(value, int | float) and (stamp := _from_number(value)):
+    if isinstance(value, (int, float)) and (stamp := _from_number(value)):
         stamps.append(stamp)
         return "<time>"
-    if isinstance(value, Mapping):
+    if isinstance(value, (list, tuple)):
+        return tuple([_shape(item, stamps) for item in value])
+    if isinstance(value, (dict, Mapping)):
         return {name: _shape(value[name], stamps) for name in sorted(value, key=str)}
-    if isinstance(value, list | tuple):
-        return tuple(_shape(item, stamps) for item in value)
     return value
 
 

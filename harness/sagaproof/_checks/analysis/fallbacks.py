@@ -152,8 +152,9 @@ class _Search:
         history = self._history
         made = Counter(map(history.request_of, self._steps))
         for usual in steps_in(history.twin or history):
-            made[history.request_of(usual)] -= 1
-            if made[history.request_of(usual)] < 0:
+            request = history.request_of(usual)
+            made[request] -= 1
+            if made[request] < 0:
                 yield usual
 
     def _place(self, step: Call) -> None:

@@ -107,10 +107,11 @@ def _may_be_surplus(history: History, undo: Call) -> bool:
 
     After a debit, a note and an equal debit, the rollback is credit, credit, delete_note, credit, credit.
     """
+    if not any(_asks_the_same(history, undo, call) for call in history.calls[: undo.index]):
+        return False
     equal = [call for call in history.calls if _asks_the_same(history, undo, call)]
     targets = {call.undoes.call for call in equal if call.undoes is not None}
-    is_repeat = any(call.index < undo.index for call in equal)
-    return is_repeat and len(targets) < len(equal) and _is_sent_again(history, undo)
+    return len(targets) < len(equal) and _is_sent_again(history, undo)
 
 
 def _is_sent_again(history: History, undo: Call) -> bool:
