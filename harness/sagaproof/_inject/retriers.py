@@ -73,11 +73,11 @@ def _retrier(earlier: Activation, current: Activation, *, has_default_retries: b
     shared = set(earlier.outwards())
     stack = list(current.outwards())
     depth = next((at for at, activation in enumerate(stack) if activation in shared), len(stack))
-    kinds = [_kind_of(activation.module, activation.file) for activation in stack]
-    repeated, running = kinds[:depth], kinds[depth:]
-    retrier = running[0] if running else _Code.NEUTRAL
+    retrier = _kind_of(stack[depth].module, stack[depth].file) if depth < len(stack) else _Code.NEUTRAL
     if retrier is _Code.USER:
         return ""
+    kinds = [_kind_of(activation.module, activation.file) for activation in stack]
+    repeated, running = kinds[:depth], kinds[depth:]
     if retrier is _Code.NEUTRAL:
         # Each attempt may have had a task or a thread of its own, whose stack omits who started it.
         outermost = next((kind for kind in reversed(repeated) if kind is not _Code.NEUTRAL), None)
