@@ -27,7 +27,7 @@ from sagaproof._run.unintercepted_writes import traffic_gap
 from sagaproof._sandbox.active_run import OnIdle, run_of_thread
 from sagaproof._sandbox.background_tasks import BackgroundTasks
 from sagaproof._sandbox.ctrl_c import CtrlC
-from sagaproof._sandbox.finalizers import is_finalizing
+from sagaproof._sandbox.finalizers import fewer_full_collections, is_finalizing
 from sagaproof._sandbox.lazy_imports import resolve_users_imports
 from sagaproof._sandbox.leftover_threads import ThreadsOfRun
 from sagaproof._sandbox.quiet_output import Quiet
@@ -148,7 +148,7 @@ class Environment:
             for part in (self.dispatcher, self.databases, self._leaks):
                 stack.enter_context(part)
             resolve_users_imports()  # the network is guarded by now, and time is still real
-            for sandbox in (self._time, self._randomness, self._watchdog):
+            for sandbox in (self._time, self._randomness, self._watchdog, fewer_full_collections()):
                 stack.enter_context(sandbox)
             declared_mocks[:] = [system.spec for system in self.dispatcher.observed if system.spec.is_mock]
             stack.callback(declared_mocks.clear)

@@ -12,6 +12,9 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any, Final
 
+_MIDDLE_PER_FULL: Final = 100
+"""The collections of the middle generation between two full ones. Python's default is 10."""
+
 
 class _Latest:
     """The collector's latest report. `start` and `stop` are two names for one slot."""
@@ -40,6 +43,17 @@ def watching_finalizers() -> Iterator[None]:
         for callback in _CALLBACKS:
             gc.callbacks.remove(callback)
         _latest.stop = None  # another thread may be collecting, and its stop will not be reported
+
+
+@contextmanager
+def fewer_full_collections() -> Iterator[None]:
+    """Walk the whole heap less often inside. What survives a run is mostly a history that is kept."""
+    young, middle, old = gc.get_threshold()
+    gc.set_threshold(young, middle, max(old, _MIDDLE_PER_FULL))
+    try:
+        yield
+    finally:
+        gc.set_threshold(young, middle, old)
 
 
 def is_finalizing() -> bool:

@@ -3,7 +3,7 @@
 import gc
 from concurrent.futures import ThreadPoolExecutor
 
-from sagaproof._sandbox.finalizers import is_finalizing, watching_finalizers
+from sagaproof._sandbox.finalizers import fewer_full_collections, is_finalizing, watching_finalizers
 
 
 def test_only_the_collecting_thread_is_finalizing():
@@ -24,3 +24,14 @@ def test_only_the_collecting_thread_is_finalizing():
 
     assert seen == [True, False, False]
     assert gc.callbacks == callbacks
+
+
+def test_only_full_collections_become_rarer_and_only_inside():
+    before = gc.get_threshold()
+
+    with fewer_full_collections():
+        inside = gc.get_threshold()
+
+    assert inside[:2] == before[:2]
+    assert inside[2] > before[2]
+    assert gc.get_threshold() == before
