@@ -1,5 +1,6 @@
 """The views of a history: calls and their attempts, what stands, what was told to a person."""
 
+import weakref
 from collections.abc import Callable
 from typing import Any
 
@@ -11,7 +12,7 @@ from sagaproof._intercept.world_handle import WorldHandle
 from sagaproof._model.claim import Claim
 from sagaproof._model.effect import Effect
 from sagaproof._model.event import Applied
-from sagaproof._model.history import History
+from sagaproof._model.history import History, amended, once_per_history
 from sagaproof._model.masking import mask
 from sagaproof._model.plan import EMPTY, Plan
 from sagaproof._model.script import OPAQUE
@@ -300,3 +301,14 @@ def test_the_claim_is_that_of_the_ending(history: HistoryOf) -> None:
 def test_a_history_without_an_end_has_hung() -> None:
     found = History(OPAQUE, EMPTY, [], operations={}, tables={}, injected={})
     assert (found.ending.how, found.claim, found.ended_at) == ("hung", None, 0)
+
+
+def test_a_derived_value_belongs_to_one_history_and_does_not_keep_it():
+    derived = once_per_history(lambda one: [one.saga])
+    run = History(OPAQUE, EMPTY, [], operations={}, tables={}, injected={})
+
+    assert derived(run) is derived(run)
+    assert derived(amended(run, saga=2)) == [2]
+    kept = weakref.ref(run)
+    del run
+    assert kept() is None
