@@ -135,5 +135,5 @@ def test_a_machine_reaches_the_error_handling_of_a_tool():
         options: ClassVar = {"level": "basic", "families": ["lost answer"]}
         give_up = call_after_end = repeat_call = retry_failed_call = None
 
-    with pytest.raises(AssertionError, match=r"billing\.charge\.1=lost/3"):
+    with pytest.raises(AssertionError, match=r"billing\.charge\.1=lost/all"):
         Machine.run(settings(max_examples=5, derandomize=True, database=None, stateful_step_count=3))

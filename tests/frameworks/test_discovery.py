@@ -12,7 +12,6 @@ from tests.messages import assert_message
 
 from sagaproof import AgentMachine, agents, database
 from sagaproof._api.machine_results import RESULTS
-from sagaproof._machine.reactions import Reactions
 from sagaproof._machine.sequences import Sequences
 from sagaproof._model.event import ToolRequested
 
@@ -113,6 +112,6 @@ def test_arguments_come_from_rows_and_earlier_calls_and_tools_without_effect_are
 def test_stack_of_writes_stays_within_the_turn_limit(rooms):
     with rooms._new_session() as session:
         session.has_rollback = True
-        histories = list(Sequences(session, Reactions._make([True] * len(Reactions._fields))).stacks())
+        histories = list(Sequences(session).stacks())
     assert max(len(list(history.of(ToolRequested))) for history in histories) == 4
     assert not any(history.ending.errors for history in histories)

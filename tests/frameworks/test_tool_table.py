@@ -279,7 +279,7 @@ def test_a_repetition_by_the_model_does_not_hide_the_retry_that_the_table_shows(
     assert (scenario.level, problems(scenario)) == ("basic", [*more, "repeated-tool-call"])
 
 
-def test_each_level_judges_the_retry_of_the_model_after_a_lost_response(monkeypatch):
+def test_the_own_level_judges_the_retry_of_the_model_after_a_lost_response(monkeypatch):
     levels, judged = [], ScriptRuns.judged
 
     def spy(trials, history):
@@ -289,7 +289,7 @@ def test_each_level_judges_the_retry_of_the_model_after_a_lost_response(monkeypa
 
     monkeypatch.setattr(ScriptRuns, "judged", spy)
     assert problems(result_of(server_of(rename), "strict")) == []
-    assert list(dict.fromkeys(levels)) == ["basic", "standard", "strict"]
+    assert set(levels) == {"strict"}
 
 
 def test_fail_fast_does_not_stop_at_no_rollback():

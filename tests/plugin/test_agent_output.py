@@ -108,18 +108,6 @@ def test_a_quick_machine_prints_only_its_report(example, monkeypatch):
     assert "runTest: " not in output_of(example, MACHINE)
 
 
-def test_a_machine_announces_levels_and_other_news(example, monkeypatch):
-    monkeypatch.setattr(progress, "SLOW_S", 0)
-    announcing = MACHINE.replace(
-        'print("chatter")',
-        "from sagaproof._api import machine_settings as told; "
-        'told.announce_level("basic", 58); told.announce_text("news")',
-    )
-    lines = re.findall(r"^test_it.py::TestAgent::runTest: (.+)", output_of(example, announcing), re.MULTILINE)
-    assert "news" in lines
-    assert_any_message(list(set(lines)), "basic", 58)
-
-
 def test_an_interrupted_machine_does_not_blame_the_tools_that_it_has_not_reached(example):
     interrupted = MACHINE.replace("def teardown(self):", "def __init__(self):").replace(
         'print("chatter")', "raise KeyboardInterrupt"
@@ -129,7 +117,7 @@ def test_an_interrupted_machine_does_not_blame_the_tools_that_it_has_not_reached
 
 
 def test_an_interrupted_machine_shows_what_it_has_found(example):
-    interrupted = MACHINE.replace('print("chatter")', "if self._session.seen: raise KeyboardInterrupt")
+    interrupted = MACHINE.replace('print("chatter")', "if self._session.failing: raise KeyboardInterrupt")
     output = example({"test_it": AGENT + interrupted}).run("-rN", ctrl_c=True).came_to(2, failed=1).output
     assert "billing.issue_credit" in card_in(output)
     assert_any_message(output.splitlines(), "interrupted", "shrunk", varying=r"\d+")

@@ -32,7 +32,7 @@ MACHINE = """
         call_tool = None
 
         def teardown(self):
-            if self._session.seen:
+            if self._session.failing:
                 wait()
             super().teardown()
 

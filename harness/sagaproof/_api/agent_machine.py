@@ -337,7 +337,7 @@ class AgentMachine(AgentRules):
             session = Session(
                 levels,
                 vocabulary,
-                reactions_of(cls, vocabulary.routes),
+                reactions_of(cls),
                 budget,
                 has_independent=bool(exploration_of_machine(cls, AgentMachine).independent),
             )

@@ -337,7 +337,7 @@ class _Discovery:
         routes, search = self._routes, self._search
         if routes.has_give_up:
             return
-        routes.heeds_giving_up = False
+        routes.ignores_giving_up = True
         writes = [
             made for made in search.succeeded.values() if made.has_effect or made.tool in self._deferred
         ]
@@ -349,7 +349,7 @@ class _Discovery:
             with suppress(UsageError):
                 finished, given_up = map(self._trials.fault_free, (script, replace(script, give_up_after=1)))
                 has_outcome = given_up.claim in {Claim.COMPENSATED, Claim.ESCALATED}
-                routes.heeds_giving_up |= has_outcome or len(given_up.calls) != len(finished.calls)
+                routes.ignores_giving_up &= not has_outcome and len(given_up.calls) == len(finished.calls)
 
     # The tools
 

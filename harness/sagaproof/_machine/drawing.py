@@ -123,12 +123,13 @@ def hidden_rules(machine: type) -> list[str]:
     return [name for name, one in overrides.items() if one is not None and _rule_of(one) is None]
 
 
-def has_own_rules(machine: type) -> bool:
+def has_own_rules(machine: type, *, or_invariants: bool = False) -> bool:
     """Return whether a subclass adds or replaces a rule, or may: this Hypothesis does not tell."""
     if not hasattr(stateful, "RULE_MARKER"):
         return True
     own = (base for base in machine.__mro__ if not base.__module__.startswith("sagaproof."))
-    markers = (stateful.RULE_MARKER, stateful.INITIALIZE_RULE_MARKER)
+    markers = [stateful.RULE_MARKER, stateful.INITIALIZE_RULE_MARKER]
+    markers += [stateful.INVARIANT_MARKER] if or_invariants else []
     return any(hasattr(member, name) for base in own for member in vars(base).values() for name in markers)
 
 

@@ -50,7 +50,6 @@ class Grid:
 
     def __init__(self, session: Session) -> None:
         self._session = session
-        self._reactions = session.reactions
         self._settings = session.trials.settings
         self._queued: set[tuple[str, Plan]] = set()
         self._repetitions: list[object] = []
@@ -89,7 +88,7 @@ class Grid:
         for place in session.places(usual):
             visit = visits[place.point]
             if visit.target.where.position == "pivot" and visit.turn is not None:
-                script = self._reactions.going_on(usual.script, visit.turn)
+                script = self._session.reactions.going_on(usual.script, visit.turn)
                 timeouts = [one for one in place.fitting if one.fault == "timeout" and one.times == ALL]
                 if script is not None:
                     for injection in ((place.plain_failures or place.fitting)[0], *timeouts):
@@ -114,7 +113,7 @@ class Grid:
 
     def _jobs_for(self, opening: Opening) -> Iterator[_Job]:
         """Yield the runs for a cell, in scripts that end as the cell asks."""
-        script, turn, reactions = opening.script, opening.visit.turn, self._reactions
+        script, turn, reactions = opening.script, opening.visit.turn, self._session.reactions
         job = _Job(script, opening.plan, opening.injection, opening.stage.level)
         retrying = None
         if turn is not None:
@@ -205,7 +204,7 @@ class Grid:
         if not fallbacks_taken(history, self._settings) or script.calls[-1:] in self._repetitions:
             return None
         turn = visits_of(history)[injection.point].turn
-        repeating = None if turn is None else self._reactions.repeating(script, turn)
+        repeating = None if turn is None else self._session.reactions.repeating(script, turn)
         if repeating is None or len(repeating.calls) > (self._session.vocabulary.routes.turns_max or inf):
             return None
         self._repetitions.append(repeating.calls[-1:])

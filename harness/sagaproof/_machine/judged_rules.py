@@ -31,11 +31,14 @@ class JudgedRules:
         self._undone: dict[tuple[str, str], None] = {}
         """The tool and the operation of the first steps that a rollback has compensated."""
 
+    @property
+    def has_undone_steps(self) -> bool:
+        """Whether any run has rolled back an earlier tool call."""
+        return bool(self._undone)
+
     def add(self, trial: ScriptRun) -> None:
         """Add a run."""
         history, (violations, passed, _) = trial.history, trial.verdicts
-        if len(self.judged) == len((ORDER, PIVOT, FAILED_UNDO)):
-            return
         for slug in (ORDER, PIVOT):
             if slug in violations or (slug in passed and vacuous_mark(slug) not in passed):
                 self.judged.add(slug)

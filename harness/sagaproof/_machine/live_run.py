@@ -187,7 +187,7 @@ class LiveRun:
             return
         if not gives_up:
             self._tolerate_failure()
-        elif not self.progress.failed and self._routes.heeds_giving_up:
+        elif not self.progress.failed and self._routes.may_give_up:
             self.draft.give_up()
         self.draft.has_ending = True
         self._resume()

@@ -77,16 +77,21 @@ class ScriptRun:
         return cls(history.script, history.plan, history, Verdicts({}, frozenset()), (), {})
 
     def rank(self, kind: Kind) -> tuple[bool, bool, int, int, int]:
-        """Return a sort key for examples of a kind: without a worse problem, then the smallest.
-
-        The lack of a rollback is shown with a tool that fails, if that is one of its occasions.
-        """
-        history = self.history
-        attempts = sum(len(call.arrivals) for call in history.calls)
-        is_of_model = not is_specific(kind.problem) and all(
-            one.outcome == "ok" for one in history.of(ToolReturned)
+        """Return a sort key for examples of a kind: without a worse problem, then the smallest."""
+        attempts = sum(len(call.arrivals) for call in self.history.calls)
+        return (
+            kind_of(self) != kind,
+            self.blames_model(kind),
+            len(self.plan),
+            len(self.history.calls),
+            attempts,
         )
-        return (kind_of(self) != kind, is_of_model, len(self.plan), len(history.calls), attempts)
+
+    def blames_model(self, kind: Kind) -> bool:
+        """Return whether it shows the lack of a rollback without a tool that fails, which would say more."""
+        return not is_specific(kind.problem) and all(
+            one.outcome == "ok" for one in self.history.of(ToolReturned)
+        )
 
     @property
     def violated(self) -> dict[str, Verdict]:

@@ -22,7 +22,6 @@ from sagaproof._machine.drawing import has_own_rules, independent_examples
 from sagaproof._machine.grid import Grid
 from sagaproof._machine.profiles import is_saved_only
 from sagaproof._machine.reactions import Reactions
-from sagaproof._machine.routes import Routes
 from sagaproof._machine.rules import AgentRules
 from sagaproof._machine.run_script import Kind
 from sagaproof._machine.sequences import Sequences, call_towards
@@ -116,7 +115,7 @@ class _Search:
             session.is_searching = False
             session.end_examples()
             session.runs.close()
-            session.level = session.failing or session.level
+            session.choose_level()
         if self._skip is not None and session.runs_started == runs_before:
             self._user_error = self._skip
         violations = self._shrink()
@@ -139,12 +138,17 @@ class _Search:
                 judged = listed(sorted(session.rules.judged))
                 session.on_news(f"no violation of {judged} in the first {plural(session.budget.runs, 'run')}")
             tabulate_tools(session)
-            session.has_tried_tools = True
+        session.has_tried_rules = True
+        # The user's own rules and invariants get their examples even if the machine has failed already.
+        session.has_tried_tools = self._has_sequences and not has_own_rules(self._machine, or_invariants=True)
+        if session.trials.settings.faults:
+            self._generate(0, int(self._how.max_examples * _FAULT_FREE_SHARE), fault_free=True)
+        session.has_tried_tools = self._has_sequences
+        if self._has_sequences:
             self._count(self._sequences.between_steps())
             self._grid.go_on_after_pivots(self._count(self._sequences.after_pivots()))
-        session.has_tried_rules = True
         for level, results in enumerate(session.levels):
-            self._fill(level, partial(self._generate_all, level, examples[level]))
+            self._fill(level, partial(self._generate, level, examples[level]))
             if level == own and self._is_systematic and session.failing is None:
                 self._grid.promote(self._promoted_max)
                 self._fill(level)
@@ -203,11 +207,6 @@ class _Search:
             self._session.count_systematic(history, **how)
             counted.append(history)
         return counted
-
-    def _generate_all(self, level: int, examples: int) -> None:
-        if not level and self._session.trials.settings.faults:
-            self._generate(level, int(self._how.max_examples * _FAULT_FREE_SHARE), fault_free=True)
-        self._generate(level, examples)
 
     def _generate(self, level: int, examples: int, *, fault_free: bool = False) -> None:
         """Run Hypothesis. It stops at a new problem, so for a baseline it is restarted to find the others."""
@@ -293,15 +292,15 @@ class _Search:
             session.trials.runner.note(text, "budget used up")
 
 
-def reactions_of(machine: type[AgentRules], routes: Routes) -> Reactions:
-    """Return what the model may do, by the rules of a machine and by what its agent can notice."""
+def reactions_of(machine: type[AgentRules]) -> Reactions:
+    """Return what the model may do, by the rules of a machine."""
 
     def has(rule: str) -> bool:
         return getattr(machine, rule, None) is not None
 
     return Reactions(
         calls_any_tool=machine.call_tool is AgentRules.call_tool,  # or else its own rule decides
-        gives_up=has("give_up") and routes.heeds_giving_up,
+        gives_up=has("give_up"),
         finishes=has("finish"),
         retries=has("retry_failed_call"),
         repeats=has("repeat_call"),

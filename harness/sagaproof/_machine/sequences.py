@@ -35,8 +35,6 @@ class Sequences:
     def __init__(self, session: Session) -> None:
         vocabulary = session.vocabulary
         self._session = session
-        # An agent that sends its calls only at the end would never show them.
-        self._gives_up = session.reactions.gives_up and not vocabulary.deferred
         self._steps: list[str] = []
         """The reversible writes that have succeeded, and the reads that they need, in order."""
         self._pivots: list[str] = []
@@ -44,6 +42,11 @@ class Sequences:
         """For each tool, the steps whose result has an id that it may take."""
         self._has_deep_stacks = False
         self._tools = [tool for tool in vocabulary.tools if tool not in vocabulary.routes.handoffs]
+
+    @property
+    def _gives_up(self) -> bool:
+        """An agent that sends its calls only at the end would never show them if the model gave up."""
+        return self._session.reactions.gives_up and not self._session.vocabulary.deferred
 
     def stacks(self) -> Iterator[History]:
         """Call each tool after the reversible writes that have succeeded, and give up.

@@ -118,7 +118,7 @@ class Session:
         self.levels = [LevelResults(one) for one in levels]
         self.level = self._drawing = self.levels[-1]
         self.vocabulary = vocabulary
-        self.reactions = reactions
+        self._reactions = reactions
         self.budget = budget
         self.choices = Choices(vocabulary, trials)
         self.runs = SystematicRuns(trials, budget, self._before_run)
@@ -154,6 +154,7 @@ class Session:
         self._run: LiveRun | None = None
         self._usual: History | None = None
         """The fault-free run of the last example that had a fault."""
+        self._behind_table: list[tuple[int, History]] = []
         self._tools_sampled: set[str] = set()
         self._cells: set[object] = set()
         self._counted: WeakSet[History] = WeakSet()
@@ -162,6 +163,13 @@ class Session:
     def trials(self) -> ScriptRuns:
         """The runs of the level that is reported."""
         return self.level.trials
+
+    @property
+    def reactions(self) -> Reactions:
+        """What the model may do."""
+        return self._reactions._replace(
+            gives_up=self._reactions.gives_up and self.vocabulary.routes.may_give_up
+        )
 
     @property
     def failing(self) -> LevelResults | None:
@@ -289,15 +297,16 @@ class Session:
         if trial is None:
             return
         is_worst, was_symptom = kind_of(trial) == kind, is_symptom(trial, kind)
+        blamed_model = trial.blames_model(kind)
 
         def fails(smaller: ScriptRun) -> bool:
-            if not was_symptom and is_symptom(smaller, kind):
+            if (not was_symptom and is_symptom(smaller, kind)) or smaller.blames_model(kind) > blamed_model:
                 return False
             # A worse problem in the same run would take over its regression test.
             return kind_of(smaller) == kind if is_worst else kind in smaller.problems
 
         self.found[kind] = shrunk(
-            self.trials, trial, fails, self.budget, gives_up=self.vocabulary.routes.heeds_giving_up
+            self.trials, trial, fails, self.budget, gives_up=self.vocabulary.routes.may_give_up
         )
 
     def run_if_possible(self, script: Script, plan: Plan) -> History | None:
@@ -318,10 +327,21 @@ class Session:
                 return number
         return len(self.levels) - 1
 
-    def count_alone(self, history: History) -> None:
-        """Count a systematic run with at most one fault."""
-        levels = [self.level_of(self.runs.fault_free(history.script), one) for one in history.plan]
-        self.count_systematic(history, max(levels, default=0))
+    def count_for_table(self, history: History) -> None:
+        """Count a run of the table of tools. It has at most one fault."""
+        level = max(
+            (self.level_of(self.runs.fault_free(history.script), one) for one in history.plan), default=0
+        )
+        self.count_systematic(history, level)
+        if level and self.failing is not None and can_be_judged(history):
+            self._behind_table.append((level, history))
+
+    def choose_level(self) -> None:
+        """Report the lowest level that fails, with any problem that the table shows under a higher fault."""
+        self.level = self.failing or self.level
+        for level, history in self._behind_table:
+            if level > self.levels.index(self.level) and (trial := self.trials.judged(history)).problems:
+                self.count_at(self.level, trial)
 
     def count_systematic(
         self, history: History, level: int = 0, *, is_generated: bool = False, fails_last_call: bool = False
@@ -401,7 +421,7 @@ class Session:
         ignored = {"uncalled"} if self.vocabulary.routes.has_give_up else {"uncalled", "uncompensated"}
         gaps = self.coverage.gaps(declared) if self.is_complete else ()
         self.notices += [gap._replace(fails=False) for gap in gaps if gap.kind not in ignored]
-        if self.has_rollback and not self.vocabulary.routes.heeds_giving_up:
+        if not self.vocabulary.routes.may_give_up:
             text = "the agent has no give_up tool, so nothing is undone if the model stops without a failure"
             self.notices.append(note(text))
         if unmarked := [name for name, tool in self.tools.items() if tool.omits_is_error]:

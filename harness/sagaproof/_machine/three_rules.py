@@ -24,9 +24,12 @@ _UNDO_FAILURES: Final = 3
 
 def judge_three_rules(session: Session, sequences: Sequences) -> None:
     """Start a rollback in each way, and then fail each compensation that has shown."""
-    rules = _Rules(session)
+    rules, routes, stacks = _Rules(session), session.vocabulary.routes, []
+    # Most agents have no `give_up`, and roll back when a tool fails. That is enough.
+    routes.may_give_up = not routes.ignores_giving_up
     for history in sequences.stacks():
         rules.count(history)
+        stacks.append(history)
     session.has_called_tools = True
     for number, history in enumerate(sequences.all_steps()):
         rules.start_rollbacks(history, in_each_way=not number)
@@ -36,6 +39,10 @@ def judge_three_rules(session: Session, sequences: Sequences) -> None:
     for history in chain(sequences.scripted(), sequences.dependent_steps()):
         rules.start_rollbacks(history)
     rules.fail_compensations()
+    if not (routes.may_give_up or session.rules.has_undone_steps):
+        routes.may_give_up = True
+        for history in stacks:
+            rules.give_up(history)
     session.has_tried_rules = True
     for history in sequences.twice():
         rules.start_rollbacks(history)
@@ -50,8 +57,12 @@ class _Rules:
 
     def count(self, history: History, level: int = 0) -> None:
         """Judge a run, and note its compensations. The grid prefers its own scripts, which are shorter."""
-        self._session.count_systematic(history, level, is_generated=True)
-        if level or len(history.plan) > 1 or not history.compensations:
+        session = self._session
+        session.count_systematic(history, level, is_generated=True)
+        # The fault that starts a rollback does not count against `faults=1` if nothing else can start one.
+        needs_fault = session.rules.has_undone_steps and not session.reactions.gives_up
+        faults_max = 1 if session.trials.settings.faults > 1 or needs_fault else 0
+        if level or len(history.plan) > faults_max or not history.compensations:
             return
         visits = visits_of(history)
         for place in self._session.places(history):
@@ -64,15 +75,17 @@ class _Rules:
 
     def start_rollbacks(self, usual: History, *, in_each_way: bool = False) -> None:
         """Judge a run that finishes, and those in which the model gives up or its last write fails."""
-        session, script = self._session, usual.script
         self.count(usual)
-        if usual.is_aborted or not script.calls:
-            return
-        if session.reactions.gives_up:
-            self.count(session.runs.fault_free(session.reactions.giving_up(script, len(script.calls) - 1)))
-        if in_each_way or not session.reactions.gives_up:
+        self.give_up(usual)
+        if usual.asked_at and (in_each_way or not self._session.reactions.gives_up):
             failures = list(self._last_failures(usual))
             self._run((usual, one) for one in (failures if in_each_way else failures[:1]))
+
+    def give_up(self, usual: History) -> None:
+        """Judge the run in which the model gives up at the end of a script, if it may."""
+        session, script = self._session, usual.script
+        if session.reactions.gives_up and usual.asked_at:
+            self.count(session.runs.fault_free(session.reactions.giving_up(script, len(script.calls) - 1)))
 
     def _last_failures(self, usual: History) -> Iterator[Injection]:
         """Yield the ways in which the last step can fail for good, and the model after it."""

@@ -41,7 +41,7 @@ def tabulate_tools(session: Session) -> None:
     while waiting:
         runs = waiting.popleft()
         if (history := next(runs, None)) is not None:
-            session.count_alone(history)
+            session.count_for_table(history)
             waiting.append(runs)
 
 

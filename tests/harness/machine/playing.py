@@ -9,6 +9,7 @@ from hypothesis import HealthCheck, Phase, seed, settings
 from sagaproof import AgentMachine
 from sagaproof._api.machine_results import RESULTS, MachineResult
 from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._machine import runner
 from sagaproof._machine.run_script import Found
 from sagaproof._machine.shrinking import shrunk
 from sagaproof._search.scenario import Scenario
@@ -74,3 +75,14 @@ def play(
         result, trial = RESULTS.pop(), final_pass.call_args.args[1]
         return Play(result, result.session.first[error.kind], size_of(trial))
     return Play(RESULTS.pop(), None)
+
+
+def only_examples(monkeypatch):
+    """Leave the search to Hypothesis, without any systematic run."""
+    begin = runner._Search.__init__
+
+    def without_systematic_runs(search, *arguments):
+        begin(search, *arguments)
+        search._is_systematic = search._has_sequences = False
+
+    monkeypatch.setattr(runner._Search, "__init__", without_systematic_runs)

@@ -12,10 +12,10 @@ from tests.messages import assert_any_message
 from tests.seeds import soak_seeds
 
 from sagaproof import AgentMachine, Script, ToolCall
-from sagaproof._api.machine_results import RESULTS
+from sagaproof._api.machine_results import RESULTS, VacuousMachine
 from sagaproof._api.machine_settings import Invocation, invoked
 from sagaproof._api.options import Options
-from sagaproof._machine import systematic_runs
+from sagaproof._machine import budget, systematic_runs
 from sagaproof._machine.run_script import Found, ScriptRuns
 from sagaproof._model.script import IfFailed
 from sagaproof._report.build.scenario import build_scenario
@@ -264,12 +264,15 @@ def test_a_budget_leaves_skipped_cells_of_the_machines_own_level():
     assert reasons == {"the budget ran out"}
 
 
-def test_a_time_limit_ends_the_examples_too(monkeypatch):
-    clock = itertools.count()
-    monkeypatch.setattr(systematic_runs, "real_time", type("Clock", (), {"monotonic": clock.__next__}))
-    report = report_of(machine_of(seconds=5), examples=200)
-    assert 0 < report.examples < 10
-    assert report.cells.skipped
+@pytest.mark.parametrize("seconds", [2, 30, 150, 300])
+def test_a_time_limit_bounds_every_part_of_the_search(seconds, monkeypatch):
+    clock = itertools.count()  # a second for each run, or less
+    monkeypatch.setattr(budget, "real_time", type("Clock", (), {"monotonic": clock.__next__}))
+    with suppress(VacuousMachine):
+        machine_of(seconds=seconds).run(settings(database=None))
+    result = RESULTS.pop().as_json()
+    assert result["runs"] <= seconds + 15  # a run may need another for comparison
+    assert "budget used up" in result["unchecked"]
 
 
 @pytest.mark.soak

@@ -8,6 +8,7 @@ import time
 
 import pytest
 from hypothesis import seed, settings
+from tests.harness.machine.playing import only_examples
 from tests.harness.machine.till import Seller, Till
 from tests.seeds import seed_or
 
@@ -16,7 +17,6 @@ from sagaproof._api.machine_results import RESULTS
 from sagaproof._api.registry import planted, scenario
 from sagaproof._machine.live_run import ArmedFault, LiveRun
 from sagaproof._machine.routes import Routes
-from sagaproof._machine.runner import _Search
 from sagaproof._machine.session import Session
 from sagaproof._model.point import Phase
 from sagaproof._model.script import ToolCall
@@ -31,7 +31,7 @@ def examples_of(name, monkeypatch, count, **options):
         count_trial(session, trial, rule_of)
 
     monkeypatch.setattr(Session, "_count", keep)
-    monkeypatch.setattr(_Search, "_fill", lambda *_: None)  # the grid makes no live runs
+    only_examples(monkeypatch)  # the grid makes no live runs
     machine = AgentMachine.of(planted([name])[0].scenario if name == "A00" else scenario(name))
     machine.options = options
     seed(seed_or(3))(machine)

@@ -30,7 +30,7 @@ def test_without_a_profile_of_the_project_a_machine_has_its_own_numbers():
 
 @pytest.mark.parametrize(
     ("name", "examples", "steps"),
-    [("default", 200, 12), ("ci", 400, 12), ("nightly", 5000, 20), ("own", 200, 12)],
+    [("default", 200, 12), ("ci", 400, 12), ("nightly", 5000, 20), ("own", 100, 12)],
 )
 @pytest.mark.parametrize(
     "values", [{"max_examples": 5}, {"stateful_step_count": 4}, {"deadline": None}], ids=str

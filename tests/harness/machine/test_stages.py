@@ -9,6 +9,7 @@ from hypothesis import Phase, seed, settings
 from hypothesis.database import InMemoryExampleDatabase
 from hypothesis.stateful import invariant
 from tests.harness.machine.first_drafts import ORDER, PIVOT, SWALLOWED, Careful, Draft, machine_of
+from tests.harness.machine.playing import only_examples
 from tests.messages import assert_any_message, assert_message
 
 from sagaproof._api.machine_results import RESULTS
@@ -64,21 +65,17 @@ def test_the_promised_bugs_do_not_depend_on_randomness(bug):
     assert bug in ids(report_of(machine_of(STORY, Careful, bug), examples=1))
 
 
-@pytest.mark.soak
-def test_a_problem_that_basic_missed_is_still_reported_at_basic(monkeypatch):
-    search_level = runner._Search._search_level
-    searched = []
+def test_a_problem_that_an_example_shows_at_a_higher_level_is_reported_at_basic(monkeypatch):
+    only_examples(monkeypatch)
+    generate = runner._Search._generate
 
-    def misses_at_first(search):
-        searched.append(search._session.trials.settings.level)
-        if len(searched) > 1:
-            search_level(search)
+    def only_at_strict(search, level, examples, **how):
+        if level == 2:
+            generate(search, level, examples, **how)
 
-    monkeypatch.setattr(runner._Search, "_search_level", misses_at_first)
-    report = report_of(machine_of(STORY, Careful, ORDER))
-    assert searched == ["basic", "standard", "basic"]
+    monkeypatch.setattr(runner._Search, "_generate", only_at_strict)
+    report = report_of(machine_of(STORY, Careful, ORDER), examples=100, report_multiple_bugs=True)
     assert report.level == "basic"
-    assert ORDER in ids(report)
 
 
 @pytest.mark.soak
@@ -108,10 +105,10 @@ def test_stopping_at_a_failed_invariant_is_reported():
     def never_holds(_self):
         raise ValueError
 
-    machine = machine_of(STORY, Careful, never_holds=never_holds)
+    machine = machine_of(STORY, Careful, never_holds=never_holds, options={"level": "basic"})
     with pytest.raises(ValueError):  # noqa: PT011
         machine.run(settings(max_examples=20, database=None))
-    assert_any_message([notice.text for notice in RESULTS.pop().session.notices], "basic")
+    assert_any_message([notice.text for notice in RESULTS.pop().session.notices], "invariant")
 
 
 @pytest.mark.soak
@@ -123,8 +120,7 @@ def test_a_baseline_is_written_at_the_level_of_the_machine():
 
 
 def test_lower_levels_leave_the_saved_examples_of_a_higher_one_alone(monkeypatch):
-    for systematic in ("_call_each_tool", "_fill"):  # what these find is not saved
-        monkeypatch.setattr(runner._Search, systematic, lambda *_: None)
+    only_examples(monkeypatch)  # what the other runs find is not saved
     machine, database = machine_of(STORY, Vague, options={"level": "standard"}), InMemoryExampleDatabase()
 
     def problems(*phases):

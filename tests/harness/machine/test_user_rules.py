@@ -1,8 +1,6 @@
 """Rules, preconditions, invariants and bundles of a subclass act on the live saga."""
 # ruff: noqa: RUF012
 
-from unittest.mock import patch
-
 import pytest
 from hypothesis import Phase, assume, seed, settings
 from hypothesis import strategies as st
@@ -17,13 +15,13 @@ from hypothesis.stateful import (
     rule,
     run_state_machine_as_test,
 )
+from tests.harness.machine.playing import only_examples
 from tests.harness.machine.till import Seller, Till
 from tests.messages import assert_message, raises_message
 
 from sagaproof import AgentMachine, Script, ToolCall
 from sagaproof._api.agent_machine import close_unfinished_machine
 from sagaproof._api.machine_results import RESULTS
-from sagaproof._machine import runner
 from sagaproof._machine.run_script import Found
 from sagaproof._machine.session import Violation
 from sagaproof.errors import PlanError, UsageError
@@ -240,7 +238,8 @@ def test_the_database_replays_a_problem_first_and_forgets_a_fixed_one():
     database = InMemoryExampleDatabase()
     usual = settings(max_examples=60, stateful_step_count=6, database=database, derandomize=False)
     # Hypothesis saves the problems of its own examples. The grid finds its own every time.
-    with patch.object(runner._Search, "_call_each_tool"), patch.object(runner._Search, "_fill"):
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        only_examples(monkeypatch)
         found = problems(Phase.generate, Phase.shrink)
         assert [problems(Phase.reuse), problems(Phase.reuse)] == [found, found]
     key = min(database.data, key=len)  # the others have a suffix, such as ".secondary"
