@@ -119,5 +119,5 @@ def test_an_interrupted_machine_does_not_blame_the_tools_that_it_has_not_reached
 def test_an_interrupted_machine_shows_what_it_has_found(example):
     interrupted = MACHINE.replace('print("chatter")', "if self._session.failing: raise KeyboardInterrupt")
     output = example({"test_it": AGENT + interrupted}).run("-rN", ctrl_c=True).came_to(2, failed=1).output
-    assert "billing.issue_credit" in card_in(output)
+    assert "critical: billing.issue_credit" in output
     assert_any_message(output.splitlines(), "interrupted", "shrunk", varying=r"\d+")

@@ -361,7 +361,7 @@ def test_a_budget_fails_the_gate_and_not_the_machine(example):
         {"test_it": GRID.replace('"families": ["rejection"]', '"families": ["rejection", "clock"]')}
     )
     made.run("--saga-fail-under=100").came_to(0, passed=1)
-    ran = made.run("--saga-fail-under=100", "--saga-runs=40")
+    ran = made.run("--saga-fail-under=100", "--saga-runs=14")
     ran.came_to(1, passed=1).shows(r"no problems; covered \d+ of \d+ cells", "gate not passed")
 
 

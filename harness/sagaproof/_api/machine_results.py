@@ -68,7 +68,7 @@ class MachineResult:
             raise VacuousMachine(f"{self.name}: no fault was injected, so nothing was tested{gaps}")
 
     def require_judged_rules(self) -> None:
-        """Raise `VacuousMachine` if the agent's tools allow one of the three rules, and no run has judged it."""
+        """Raise `VacuousMachine` if the tools allow one of the three rules, and no run has judged it."""
         __tracebackhide__ = True
         session = self.session
         unjudged = session.unjudged_rules()

@@ -12,7 +12,7 @@ class SearchStopped(BaseException):
 
 
 class Budget:
-    """`runs_in_workers` are those that the runner of this process has not counted. `on_run` shows progress."""
+    """`runs_in_workers` are not counted by the runner of this process. `on_run` shows progress."""
 
     def __init__(self, settings: Settings, runner: Runner) -> None:
         self.runs_in_workers = 0

@@ -333,7 +333,7 @@ class _Discovery:
         return turns
 
     def _find_reaction_to_giving_up(self) -> None:
-        """Without a `give_up`, an agent may still tell from the model's last response that it has given up."""
+        """Without a `give_up`, an agent may still tell from the last response that its model gave up."""
         routes, search = self._routes, self._search
         if routes.has_give_up:
             return

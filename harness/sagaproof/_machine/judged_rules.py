@@ -64,7 +64,7 @@ class JudgedRules:
 
 
 def _compensated_steps(history: History) -> Iterator[tuple[str, str]]:
-    """Yield the steps that a rollback compensates. What a failing tool takes back by itself is no part of one."""
+    """Yield the steps that a rollback compensates, without what a failing tool takes back by itself."""
     steps = steps_of(history) if history.compensations else []
     for undo in history.compensations:
         if undo.undoes is not None and undo.undoes.call is not None:

@@ -16,6 +16,7 @@ class Reactions(NamedTuple):
     repeats: bool
     varies_arguments: bool
     crashes: bool
+    calls_after_end: bool
 
     def giving_up(self, script: Script, turn: int) -> Script:
         """Return the script that is given up after a turn, even if that succeeds."""

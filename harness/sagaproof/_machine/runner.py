@@ -137,6 +137,7 @@ class _Search:
             if session.failing is None and session.rules.judged:
                 judged = listed(sorted(session.rules.judged))
                 session.on_news(f"no violation of {judged} in the first {plural(session.budget.runs, 'run')}")
+            self._count(self._sequences.after_the_end(), is_generated=True)
             tabulate_tools(session)
         session.has_tried_rules = True
         # The user's own rules and invariants get their examples even if the machine has failed already.
@@ -306,6 +307,7 @@ def reactions_of(machine: type[AgentRules]) -> Reactions:
         repeats=has("repeat_call"),
         varies_arguments=has("call_with_other_arguments"),
         crashes=has("crash"),
+        calls_after_end=has("call_after_end"),
     )
 
 

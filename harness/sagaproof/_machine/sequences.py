@@ -142,6 +142,19 @@ class Sequences:
                         run.take_turn(run.draft.new_call(tool, dict(args)))
                 yield self._before_failure(run, tool)
 
+    def after_the_end(self) -> Iterator[History]:
+        """Call a dispatcher although it has given up: with the step that it has undone, and with another."""
+        session = self._session
+        if not (session.reactions.calls_after_end and session.reactions.gives_up) or session.plays_model:
+            return
+        for tool in dict.fromkeys(self._steps[:2]):
+            run = _run_of(session, self._steps[:1])
+            name, args = session.choices.next_call_towards(tool, run)
+            call = run.draft.new_call(name, session.choices.with_references((name, args), run))
+            run.end(gives_up=True)
+            run.call_after_end(call)
+            yield session.end_run()
+
     def _before_failure(self, run: LiveRun, *tools: str) -> History:
         """Finish a run. If only a failure starts a rollback, first add another step, which can then fail."""
         session = self._session

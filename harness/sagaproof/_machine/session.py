@@ -39,7 +39,7 @@ from sagaproof._search.explorer import Progress
 from sagaproof.errors import SagaproofError
 
 _RUNS_OF_A_FAILURE: Final = 200
-"""A failing machine goes on until it has judged this many runs, which takes seconds and shows more problems."""
+"""A failing machine goes on until it has judged this many runs, which may show more problems."""
 
 _STALL_MAX: Final = 20
 """Shrinking ends after this many attempts that fail to improve a replayable script and plan. Hypothesis

@@ -69,13 +69,13 @@ def test_a_problem_that_an_example_shows_at_a_higher_level_is_reported_at_basic(
     only_examples(monkeypatch)
     generate = runner._Search._generate
 
-    def only_at_strict(search, level, examples, **how):
-        if level == 2:
+    def only_at_standard(search, level, examples, **how):
+        if level == 1:
             generate(search, level, examples, **how)
 
-    monkeypatch.setattr(runner._Search, "_generate", only_at_strict)
-    report = report_of(machine_of(STORY, Careful, ORDER), examples=100, report_multiple_bugs=True)
-    assert report.level == "basic"
+    monkeypatch.setattr(runner._Search, "_generate", only_at_standard)
+    report = report_of(machine_of(STORY, Careful, ORDER, options={"level": "standard"}), examples=100)
+    assert (report.level, ids(report)) == ("basic", [ORDER])
 
 
 @pytest.mark.soak
