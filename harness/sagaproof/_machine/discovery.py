@@ -254,7 +254,8 @@ class _Discovery:
                 self._surveyed.discard((tool, offer))  # the next error may be about another argument
             if probed.made is not None:
                 self._search.succeeded.setdefault(tool, probed.made)
-                if not self._is_write(tool):
+                # The id that a queued call returns names nothing in another run.
+                if not self._is_write(tool) and tool not in self._deferred:
                     self._add_result(probed.made)
         if tool in self._prober.repair_responses():
             self._surveyed.discard((tool, offer))

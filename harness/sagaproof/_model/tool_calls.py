@@ -126,6 +126,11 @@ def is_requested_undo(events: Sequence[Event], undo: Call, target: Call) -> bool
         (began,) = requests
         if target.started > began or has_failed(events, began, undo.started):
             return False
+    elif any(isinstance(one, Responded) and not one.ok for one in events[min(requests) : undo.started]):
+        # In a turn with a failure, the model has asked for it only if one of its calls names the object.
+        names = words_of([request.args for request in requests.values()])
+        if not any(mentions(names, effect.ref) for effect in target.effects):
+            return False
     return not undo.ok or _is_purpose_of(events, undo, requests.values())
 
 
