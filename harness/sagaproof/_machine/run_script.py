@@ -11,7 +11,7 @@ from typing import ClassVar, Final, NamedTuple
 
 from sagaproof._checks.mistakes import impact_order, is_specific
 from sagaproof._checks.protocol import Verdict
-from sagaproof._model.event import AtPoint, ToolReturned
+from sagaproof._model.event import AtPoint
 from sagaproof._model.fault import Fault, Observed, applicable
 from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
@@ -89,9 +89,7 @@ class ScriptRun:
 
     def blames_model(self, kind: Kind) -> bool:
         """Return whether it shows the lack of a rollback without a tool that fails, which would say more."""
-        return not is_specific(kind.problem) and all(
-            one.outcome == "ok" for one in self.history.of(ToolReturned)
-        )
+        return not is_specific(kind.problem) and not self.history.failed_steps
 
     @property
     def violated(self) -> dict[str, Verdict]:

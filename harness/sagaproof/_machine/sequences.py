@@ -104,13 +104,17 @@ class Sequences:
         for tools in (steps, steps[::-1]) if len(self._steps) > 1 else (steps,):
             for start in range(0, len(tools) - 1, size - 1):
                 yield self._run_of_working(tools[start : start + size])
+        # If a failure has to start the rollback, the last step of each has not been undone.
+        for step in dict.fromkeys(steps[:1] + steps[-1:]) if not self._session.reactions.gives_up else ():
+            tools = [self._neighbour(step, -1), step]
+            yield self._before_failure(_run_of(self._session, tools), *tools)
 
     def around_pivots(self) -> Iterator[History]:
-        """Call each pivot after the steps, and then with one of them after it."""
+        """Call each pivot before the last step, and then after it."""
         *earlier, last = self._steps * (2 if len(self._steps) == 1 else 1) or [""]
         for pivot in self._pivots if earlier else ():
-            yield self._run_of_working([*self._steps, pivot][-self._turns(_STACK_MAX + 1) :])
             yield self._run([*earlier, pivot, last][-self._turns(_STACK_MAX + 1) :], gives_up=False)
+            yield self._run_of_working([*self._steps, pivot][-self._turns(_STACK_MAX + 1) :])
 
     def dependent_steps(self) -> Iterator[History]:
         """Call a tool with the id that a step has returned, as `book_seat` after `book_flight`."""

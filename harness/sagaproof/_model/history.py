@@ -31,6 +31,7 @@ from sagaproof._model.event import (
     StoreWrite,
     Together,
     ToolRequested,
+    ToolReturned,
 )
 from sagaproof._model.fault import Damage
 from sagaproof._model.fault_table import FAULTS
@@ -110,6 +111,9 @@ class History:
 
     skips_failed_items: bool = False
     """Whether a call has failed in or after a loop in which the saga is known to skip items that fail."""
+
+    refused_steps: frozenset[int] = frozenset()
+    """The steps of an agent that fail in the fault-free run of its script too."""
 
     inner_loop: frozenset[Hashable] = frozenset()
     """For a fault-free run, the lines of a loop with which each of its items is known to begin."""
@@ -639,6 +643,12 @@ class History:
         return not self.calls[undo.undoes.call].operation.escalates and undo.index not in self.requested_undos
 
     @cached_property
+    def failed_steps(self) -> frozenset[int]:
+        """The steps of an agent that have got no result, or another than "ok"."""
+        succeeded = {result.step for result in self.of(ToolReturned) if result.outcome == "ok"}
+        return frozenset(request.step for request in self.of(ToolRequested)) - succeeded
+
+    @cached_property
     def requested_undos(self) -> frozenset[int]:
         """The indexes of the undo calls that an agent's model chose as ordinary steps."""
         if not self.asked_at:
@@ -646,7 +656,9 @@ class History:
         requested = set()
         for call in self.calls:
             target = None if call.undoes is None else call.undoes.call
-            if target is not None and is_requested_undo(self.events, call, self.calls[target]):
+            if target is not None and is_requested_undo(
+                self.events, call, self.calls[target], self.refused_steps
+            ):
                 requested.add(call.index)
         return frozenset(requested)
 

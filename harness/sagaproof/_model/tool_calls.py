@@ -1,6 +1,7 @@
 """Interpret the calls of tools: which one made a call to a system, and whether it has a key."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
+from itertools import takewhile
 from typing import Any, Protocol
 
 from sagaproof._model.event import (
@@ -114,10 +115,11 @@ def untroubled_maker(events: Sequence[Event], position: int) -> int | None:
     return None if has_failed(events, began, position) else request.step
 
 
-def is_requested_undo(events: Sequence[Event], undo: Call, target: Call) -> bool:
+def is_requested_undo(events: Sequence[Event], undo: Call, target: Call, refused: Container[int]) -> bool:
     """Return whether an undo is an ordinary step that the model chose, such as deleting its own comment.
 
     It is a compensation if the agent has a rollback, or if it is the reaction of a tool to its own failure.
+    The steps that are `refused` fail without any fault, perhaps before they make a request.
     """
     requests = requests_behind(events, undo)
     if not requests or any(request.can_roll_back for request in requests.values()):
@@ -126,12 +128,27 @@ def is_requested_undo(events: Sequence[Event], undo: Call, target: Call) -> bool
         (began,) = requests
         if target.started > began or has_failed(events, began, undo.started):
             return False
-    elif any(isinstance(one, Responded) and not one.ok for one in events[min(requests) : undo.started]):
+    has_failure = any(
+        isinstance(one, Responded) and not one.ok for one in events[min(requests) : undo.started]
+    )
+    if has_failure or any(request.step in refused for request in requests.values()):
         # In a turn with a failure, the model has asked for it only if one of its calls names the object.
         names = words_of([request.args for request in requests.values()])
         if not any(mentions(names, effect.ref) for effect in target.effects):
             return False
     return not undo.ok or _is_purpose_of(events, undo, requests.values())
+
+
+def before_rollback(turn: Sequence[Event]) -> list[Event]:
+    """Cut a turn at the first undo of something that its tool call does not name: that is a rollback."""
+    named = words_of([event.args for event in turn if isinstance(event, ToolRequested)])
+
+    def is_of_tool(event: Event) -> bool:
+        if not isinstance(event, Called) or event.undoes is None:
+            return True
+        return any(mentions(named, str(value)) for value in event.args.values())
+
+    return list(takewhile(is_of_tool, turn))
 
 
 def is_requested_removal(events: Sequence[Event], call: Call) -> bool:

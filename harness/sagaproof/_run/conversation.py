@@ -33,6 +33,7 @@ from sagaproof._model.fault_table import LAST_CALL_CUT, MESSAGE_RESENT
 from sagaproof._model.operation import MODEL_CALL, MODEL_REQUEST, MODEL_RESPONSE, MODEL_STREAM, Operation
 from sagaproof._model.point import Phase
 from sagaproof._model.script import ToolCall
+from sagaproof._model.tool_calls import before_rollback
 from sagaproof._run.agent import Agent
 from sagaproof._run.stale_conversation import stale_conversation
 from sagaproof._sandbox.call_sites import site_of_error
@@ -212,8 +213,10 @@ class _Conversation:
         results = [ok for call, ok in succeeded.items() if call in steps or not ok]
         # One tool may get over a failed call. Of parallel ones, any call may be the last of its tool.
         has_failed = not all(results if len(self._pending) > 1 else results[-1:])
+        # A rollback shows a failure too, which may have come before any request.
+        has_failed |= len(before_rollback(events)) < len(events)
         # After any failure, nothing shows what the tool would have said, so its result stays unknown.
-        if succeeded and all(succeeded.values()):
+        if succeeded and all(succeeded.values()) and not has_failed:
             self._outputs.update({call.call_id: ToolOutput("") for call in self._pending})
         self._receive()
         return Claim.RAISED if has_failed else Claim.COMPLETED

@@ -316,6 +316,7 @@ class Runner:
         history.twin = fault_free = self._held_twins.twin_of(history, fault_free)
         if history.is_aborted or fault_free.is_aborted:
             return history
+        history.refused_steps = fault_free.failed_steps
         history = judged(history, fault_free)
         history.said_anyway = self._control_runs.said_anyway(history, fault_free)
         history.skips_failed_items = self.failed_items.are_skipped(history, fault_free)

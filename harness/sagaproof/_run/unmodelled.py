@@ -14,6 +14,7 @@ from sagaproof._model.event import (
     ToolReturned,
 )
 from sagaproof._model.operation import Operation
+from sagaproof._model.tool_calls import before_rollback
 from sagaproof._wire.vendor import NotModelled
 from sagaproof._world.world import World
 
@@ -75,6 +76,7 @@ def assumed_route(events: Sequence[Event], operations: Mapping[str, Operation]) 
 
 def note_unusable_response(world: World, turn: Sequence[Event], error: str, *, has_faults: bool) -> None:
     """End a run whose tool has written something and then failed, although no fault is to blame."""
+    turn = before_rollback(turn)
     if any(isinstance(event, Called) and event.fault for event in turn) or Applied not in map(type, turn):
         return  # without a write, the failure leaves nothing that a check could object to
     is_refused = any(isinstance(event, Responded) and not event.ok for event in turn)

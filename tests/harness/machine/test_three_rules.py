@@ -1,0 +1,271 @@
+"""A machine judges the three rules in its first runs, and does not pass without them."""
+
+from contextlib import suppress
+
+import httpx
+import pytest
+from tests.harness.machine import mutants
+from tests.harness.machine.test_grid import judged_runs
+from tests.harness.machine.venue import Venue, machine_of, problems_of, report_of, variant
+from tests.messages import assert_any_message, assert_message
+
+from sagaproof import Script, ToolCall
+from sagaproof._api.machine_results import VacuousMachine
+from sagaproof._api.machine_settings import Invocation, invoked
+from sagaproof._api.options import Options
+
+ORDER, PIVOT, SILENT = "wrong-compensation-order", "compensation-after-pivot", "silent-compensation-failure"
+MANY = tuple(f"{name}s" for name in "hall meal locker chair table lamp band cake bus tent".split())  # noqa: SIM905
+
+
+class OldestFirst:
+    def in_order_of_rollback(self):
+        return self.booked[:]
+
+
+class HallLast:
+    def in_order_of_rollback(self):
+        return sorted(super().in_order_of_rollback(), key=lambda step: step[0] == "halls")
+
+
+class SwallowsOneTimeout:
+    def cancel(self, kind, number):
+        with suppress(*[httpx.TimeoutException] * (kind == "tents")):
+            super().cancel(kind, number)
+
+
+class IgnoresTheMail:
+    def may_roll_back(self):
+        return True
+
+
+class IgnoresADoubtfulMail:
+    was_confirmed = False
+
+    def run_tool(self, name, args):
+        result = super().run_tool(name, args)
+        self.was_confirmed |= name == "confirm"
+        return result
+
+    def may_roll_back(self):
+        return not self.was_confirmed
+
+
+@pytest.mark.parametrize("kinds", [MANY, MANY[::-1]], ids=["listed", "reversed"])
+@pytest.mark.parametrize(
+    ("bug", "problem"),
+    [
+        (HallLast, ORDER),
+        (SwallowsOneTimeout, SILENT),
+        (IgnoresTheMail, PIVOT),
+        (IgnoresADoubtfulMail, "unknown-outcome"),
+    ],
+)
+def test_a_bug_in_the_three_rules_shows_within_150_runs(bug, problem, kinds):
+    machine = machine_of(variant(bug, kinds=kinds), {"runs": 150, "fail_fast": True})
+    assert problems_of(machine) == [problem]
+
+
+def test_an_agent_that_rolls_back_after_a_failure_needs_no_give_up():
+    report, error = report_of(machine_of(variant(kinds=("halls", "meals"))))
+    assert (report.status, report.unchecked, error) == ("clean", (), None)
+    assert_any_message(report.notes, "give_up")
+
+
+def test_its_compensations_fail_with_one_fault_too():
+    bug = variant(SwallowsOneTimeout, kinds=("halls", "tents"))
+    assert problems_of(machine_of(bug, {"faults": 1})) == [SILENT]
+
+
+class NeverRollsBack:
+    def handle(self, prompt):
+        return self.converse(prompt)
+
+    def finish(self):
+        return "Goodbye."
+
+
+@pytest.mark.parametrize(("faults", "occasion"), [(2, "a tool"), (0, "give up")])
+def test_the_lack_of_a_rollback_is_shown_with_a_failed_tool_if_there_is_one(faults, occasion):
+    report, _ = report_of(machine_of(variant(NeverRollsBack), {"faults": faults}))
+    (problem,) = report.problems
+    assert problem.id == "no-rollback"
+    assert_message(problem.title, occasion)
+
+
+class ReferredToFirst:
+    """Cancels a hall before the meal that was booked for it."""
+
+    arguments = {"meals": ["hall_id"]}  # noqa: RUF012
+
+    def in_order_of_rollback(self):
+        referred_to = {args.get("hall_id") for _, _, args in self.booked}
+        return sorted(super().in_order_of_rollback(), key=lambda step: step[1] not in referred_to)
+
+
+def test_an_id_is_passed_from_one_tool_to_the_next():
+    assert problems_of(machine_of(variant(ReferredToFirst), {"fail_fast": True})) == [ORDER]
+
+
+class RemembersOneOfEachKind:
+    arguments = {"meals": ["note"]}  # noqa: RUF012
+
+    def run_tool(self, name, args):
+        result = super().run_tool(name, args)
+        if len({str(step[2]) for step in self.booked if step[0] == name}) > 1:
+            self.booked = [step for step in self.booked if step[0] != name or step[2] == args]
+        return result
+
+
+def test_a_tool_is_called_twice_with_different_values():
+    machine = machine_of(variant(RemembersOneOfEachKind), {"fail_fast": True, "runs": 100})
+    assert problems_of(machine) == ["missing-compensation"]
+
+
+class Queues:
+    """Sends its calls only when the model has finished."""
+
+    def __init__(self):
+        super().__init__()
+        self.queue = []
+
+    def run_tool(self, name, args):
+        self.queue.append((name, args))
+        return "queued"
+
+    def finish(self):
+        for call in self.queue:
+            super().run_tool(*call)
+        return "completed"
+
+
+def test_queued_calls_have_an_effect_and_may_be_repeated():
+    report, error = report_of(machine_of(variant(Queues)), examples=20)
+    assert (report.status, report.unchecked, error) == ("clean", (), None)
+    assert all(tool.is_exercised for tool in report.tools)
+
+
+@pytest.mark.parametrize(("bug", "problem"), [(OldestFirst, ORDER), (IgnoresTheMail, PIVOT)])
+def test_queued_calls_are_judged_by_their_writes(bug, problem):
+    assert problems_of(machine_of(variant(Queues, bug), {"fail_fast": True})) == [problem]
+
+
+def test_a_queue_that_sends_one_call_twice_has_a_duplicate():
+    class SendsTwice(Queues):
+        def finish(self):
+            self.queue *= 2
+            return super().finish()
+
+    assert "duplicate-write" in problems_of(machine_of(variant(SendsTwice), {"faults": 0}))
+
+
+# Turn limits
+
+
+class RefusesARepetition:
+    def run_tool(self, name, args):
+        if any(step[0] == name for step in self.booked):
+            raise ValueError("already booked")
+        return super().run_tool(name, args)
+
+
+class IsRefusedARepetition:
+    def run_tool(self, name, args):
+        if any(step[0] == name for step in self.booked):
+            self.post("https://mail.test/messages", {"to": "nobody"})
+        return super().run_tool(name, args)
+
+
+@pytest.mark.parametrize("refusal", [RefusesARepetition, IsRefusedARepetition])
+def test_a_refusal_is_no_turn_limit(refusal):
+    report, _ = report_of(machine_of(variant(refusal, OldestFirst), {"fail_fast": True}))
+    assert [problem.id for problem in report.problems] == [ORDER]
+    assert not [note for note in report.notes if "turn" in note]
+
+
+def test_a_turn_limit_is_printed():
+    report, _ = report_of(machine_of(variant(OldestFirst, turns=5), {"fail_fast": True}))
+    assert_any_message(report.notes, "5 turns")
+
+
+# No hollow pass
+
+
+class OneBookingAtATime:
+    def run_tool(self, name, args):
+        if self.booked and name != "confirm":
+            raise ValueError("one booking for each task")
+        return super().run_tool(name, args)
+
+
+def test_a_rule_that_the_tools_allow_and_no_run_judges_fails_the_machine():
+    venue = variant(OneBookingAtATime, kinds=("halls", "meals"))
+    _, error = report_of(machine_of(venue))
+    assert isinstance(error, VacuousMachine)
+    assert_message(str(error), "reverse-order", "halls", "meals", "skip_checks")
+    assert report_of(machine_of(venue, skip_checks={"reverse-order": "one booking"}))[1] is None
+
+
+@pytest.mark.parametrize("runs", [1, 25, 40])
+def test_a_budget_that_ends_before_the_three_rules_is_no_pass(runs):
+    report, error = report_of(machine_of(variant(kinds=MANY), {"runs": runs}))
+    assert isinstance(error, VacuousMachine)
+    assert_message(str(error), "no-silent-undo-failure", "budget")
+    assert report.unchecked == ("budget used up",)
+
+
+def test_a_search_that_stops_early_has_no_gap_about_what_it_did_not_get_to():
+    stopping = {"options": {"level": "basic", "fail_fast": True}, "dialects": {"billing": "stripe"}}
+    machine = machine_of(variant(OldestFirst), systems=None)
+    machine = type("Stopping", (machine,), {**stopping, "systems": [*machine_of(Venue).systems, "billing"]})
+    report, _ = report_of(machine)
+    assert (report.unchecked, report.gaps) == ((), ())
+    assert all(tool.is_exercised for tool in report.tools)
+
+
+# The order of the search
+
+
+def test_every_tool_gets_a_fault_before_any_gets_its_second(monkeypatch):
+    alone = [
+        history.script.calls[0].tool
+        for history in judged_runs(mutants.machine_of(level="basic"), monkeypatch)
+        if history.plan and len(history.script.calls) == 1
+    ]
+    assert alone[: len(mutants.REQUESTS)] == list(mutants.REQUESTS)
+
+
+def test_the_rules_and_each_lower_level_are_announced_when_they_have_passed():
+    lines = []
+    machine = type("Small", (mutants.machine_of(),), {"tools": {"note": {}, "reply": {}}})
+    with invoked(Invocation(Options(), show=lines.append)):
+        assert report_of(machine)[0].status == "clean"
+    rules, level = lines
+    assert_message(rules, "no-unwind-past-pivot", varying=r"\d+")
+    assert_message(level, "basic", varying=r"\d+")
+
+
+# Single runs
+
+
+def test_a_cut_off_call_is_not_blamed_on_the_rest_fake():
+    class Raises:
+        def handle(self, prompt):
+            try:
+                return self.converse(prompt)
+            except Exception:
+                self.roll_back()
+                raise
+
+    machine = machine_of(variant(Raises, arguments={"meals": ["note"]}), {"families": ["agent"], "faults": 1})
+    report, _ = report_of(machine)
+    assert "arguments-cut" in report.grid.faults
+    assert report.unchecked == ()
+
+
+def test_a_rollback_in_a_parallel_turn_may_fail_and_say_so():
+    script = Script(
+        "both", (ToolCall("halls", {}, "c1"), (ToolCall("meals", {}, "c2"), ToolCall("lockers", {}, "c3")))
+    )
+    plan = "venue.create_meal.1=422,venue.delete_hall.1=503"
+    assert machine_of(Venue).replay(script, plan) is None
