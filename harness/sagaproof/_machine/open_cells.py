@@ -118,7 +118,11 @@ class OpenCells:
         for fault, injections in groupby(place.fitting, key=lambda injection: injection.fault):
             results.possible.add((visit.target.where, fault))
             cells = [_Cell(visit.target, fault)]
-            if fault in plain and visit.situation is not None:
+            # A compensation takes the same path after a timeout, and then there is something left to report.
+            is_like_timeout = (
+                fault == "lost" and "timeout" in plain and visit.target.where.phase is Phase.UNDO
+            )
+            if fault in plain and visit.situation is not None and not is_like_timeout:
                 cells.append(_Cell(visit.target, fault, visit.situation))
             if visit.turn is not None and (fault in plain or not trial.plan):
                 cells.append(_Cell(visit.target, fault, goes_on=True))

@@ -98,7 +98,12 @@ class ArgumentSchema:
     def generator(self, tool: str, argument: str) -> tuple[SearchStrategy[Any], Any]:
         """Return a strategy for valid values, and a simple one. Raises `CannotGenerate` if there is none."""
         try:
-            strategy = from_schema(_for_generator(self._whole), custom_formats=_FORMATS, allow_x00=False)
+            # For a codec, Hypothesis first tries every character, which takes seconds.
+            schema, codec = (
+                _for_generator(self._whole),
+                None if self.type in ("integer", "number") else "utf-8",
+            )
+            strategy = from_schema(schema, custom_formats=_FORMATS, allow_x00=False, codec=codec)
             strategy = strategy.filter(self.accepts)
             try:
                 return strategy, simplest(strategy, bool)

@@ -41,6 +41,8 @@ from sagaproof.errors import SagaproofError
 _RUNS_OF_A_FAILURE: Final = 200
 """A failing machine goes on until it has judged this many runs, which may show more problems."""
 
+_RUNS_PER_TOOL_AND_FAULT: Final = 10
+
 _STALL_MAX: Final = 20
 """Shrinking ends after this many attempts that fail to improve a replayable script and plan. Hypothesis
 would make several hundred more, each of them a run of the agent, and `shrunk` continues anyway."""
@@ -395,11 +397,14 @@ class Session:
 
     def progress(self) -> Progress:
         """Return how far the search is. The runs of open cells reveal about as many further ones."""
-        expected = (
-            0 if self._last_run < inf else min(self.runs_due + 2 * len(self.cells), self.budget.runs_left)
-        )
+        budget, own = self.budget, self.levels[-1].trials
+        expected = self.runs_due + 2 * len(self.cells)
+        if not self.has_tried_tools:  # most cells are not known yet
+            usual = _RUNS_PER_TOOL_AND_FAULT * len(self.vocabulary.tools) * len(own.kinds)
+            expected = max(expected, self.runs_due + usual - budget.runs)
+        expected = 0 if self._last_run < inf else min(expected, budget.runs_left)
         problems = len(self.failing.seen) if self.failing else 0
-        return Progress(0, self.budget.runs, 0, problems, expected, self.levels[-1].trials.settings)
+        return Progress(0, budget.runs, 0, problems, expected, own.settings)
 
     def unmodelled_gaps(self) -> Iterator[tuple[str, str]]:
         """Yield the text and the name of a gap for each request that a dialect does not model."""

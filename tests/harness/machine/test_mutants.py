@@ -11,6 +11,7 @@ from tests.seeds import seed_or
 from sagaproof import explore
 from sagaproof._api.failure import CampaignFailed
 from sagaproof._api.machine_results import RESULTS
+from sagaproof._machine import session
 from sagaproof._machine.run_script import Found
 from sagaproof._report.build.scenario import build_scenario
 from sagaproof._search.expected_findings import Outcome
@@ -42,7 +43,9 @@ def searched(mutation, seeded):
 
 def require_same_problems(mutation, seeded):
     """The machine reports the lowest level that fails, so that is the one to compare."""
-    report = searched(mutation, seeded)
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        monkeypatch.setattr(session, "_RUNS_OF_A_FAILURE", 10**6)  # so that it completes the level that fails
+        report = searched(mutation, seeded)
     assert not report.errors + report.incomplete
     assert explored(mutation, report.level) <= {problem.id for problem in report.problems}
     if report.level == "standard":

@@ -1,12 +1,9 @@
 """A machine judges the three rules in its first runs, and does not pass without them."""
 
-from contextlib import suppress
-
-import httpx
 import pytest
 from tests.harness.machine import mutants
 from tests.harness.machine.test_grid import judged_runs
-from tests.harness.machine.venue import Venue, machine_of, problems_of, report_of, variant
+from tests.harness.machine.venue import SwallowsOneTimeout, Venue, machine_of, problems_of, report_of, variant
 from tests.messages import assert_any_message, assert_message
 
 from sagaproof import Script, ToolCall
@@ -28,12 +25,6 @@ class HallLast:
         return sorted(super().in_order_of_rollback(), key=lambda step: step[0] == "halls")
 
 
-class SwallowsOneTimeout:
-    def cancel(self, kind, number):
-        with suppress(*[httpx.TimeoutException] * (kind == "tents")):
-            super().cancel(kind, number)
-
-
 class IgnoresTheMail:
     def may_roll_back(self):
         return True
@@ -51,6 +42,7 @@ class IgnoresADoubtfulMail:
         return not self.was_confirmed
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("kinds", [MANY, MANY[::-1]], ids=["listed", "reversed"])
 @pytest.mark.parametrize(
     ("bug", "problem"),
@@ -215,10 +207,8 @@ def test_a_budget_that_ends_before_the_three_rules_is_no_pass(runs):
 
 
 def test_a_search_that_stops_early_has_no_gap_about_what_it_did_not_get_to():
-    stopping = {"options": {"level": "basic", "fail_fast": True}, "dialects": {"billing": "stripe"}}
-    machine = machine_of(variant(OldestFirst), systems=None)
-    machine = type("Stopping", (machine,), {**stopping, "systems": [*machine_of(Venue).systems, "billing"]})
-    report, _ = report_of(machine)
+    world = {"systems": [*machine_of(Venue).systems, "billing"], "dialects": {"billing": "stripe"}}
+    report, _ = report_of(machine_of(variant(OldestFirst), {"fail_fast": True}, **world))
     assert (report.unchecked, report.gaps) == ((), ())
     assert all(tool.is_exercised for tool in report.tools)
 

@@ -98,8 +98,14 @@ class Venue:
         HTTP.delete(f"{API}/{kind}/{number}").raise_for_status()
 
 
+class SwallowsOneTimeout:
+    def cancel(self, kind, number):
+        with suppress(*[httpx.TimeoutException] * (kind == "tents")):
+            super().cancel(kind, number)
+
+
 def variant(*bases, **attributes):
-    return type("Variant", (*bases, Venue) if Venue not in bases else bases, attributes)
+    return type("Variant", (*bases, Venue), attributes)
 
 
 def machine_of(venue, options=(), **attributes):
