@@ -32,6 +32,7 @@ from sagaproof._api.subjects import subject_of_exploration, systems_of_test
 from sagaproof._checks.campaign_check import Check
 from sagaproof._drivers.tool_dispatcher import FedSaga
 from sagaproof._intercept.world_handle import WorldHandle
+from sagaproof._machine import outcome
 from sagaproof._machine.budget import Budget
 from sagaproof._machine.discovery import discover
 from sagaproof._machine.drawing import hidden_rules
@@ -179,7 +180,7 @@ class AgentMachine(AgentRules):
         finally:
             if self._has_own_session:
                 close_unfinished_machine()
-                for text, _ in self._session.unmodelled_gaps():  # there is no report to name them
+                for text, _ in outcome.unmodelled_gaps(self._session):  # there is no report to name them
                     warnings.warn(text, stacklevel=1)
             elif isinstance(error := sys.exception(), SagaproofError) and error is not self._outer_error:
                 raise SearchEnded(error)
@@ -280,7 +281,7 @@ class AgentMachine(AgentRules):
         with around_search(), cls._new_session(searches=True) as session:
             result = MachineResult(session.trials.subject.name, cls, session, {})
             RESULTS.append(result)
-            session.budget.on_run = lambda: show_progress(session.progress())
+            session.budget.on_run = lambda: show_progress(outcome.progress(session))
             session.on_news = announce_text
             session.on_problem = partial(announce, operations=session.trials.runner.world.state.operations)
             try:
@@ -300,7 +301,7 @@ class AgentMachine(AgentRules):
                 found = failures_of(cls, session, how, cls._promoted_max())
                 reports = {failure: _reported(failure, result, brief=brief) for failure in found}
         finally:
-            session.conclude()
+            outcome.conclude(session)
         failures = [reports[failure] for failure in result.ranked(found)]
         if len(failures) > 1:
             raise ExceptionGroup(f"{len(failures)} failures", failures)

@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any, Final
 
+from sagaproof._machine import outcome
 from sagaproof._machine.codegen import as_test, test_name
 from sagaproof._machine.hidden_arguments import Variables, with_arguments
 from sagaproof._machine.learning.rest_fakes import Lessons, RestFakes, lessons_about
@@ -71,7 +72,7 @@ class MachineResult:
         """Raise `VacuousMachine` if the tools allow one of the three rules, and no run has judged it."""
         __tracebackhide__ = True
         session = self.session
-        unjudged = session.unjudged_rules()
+        unjudged = outcome.unjudged_rules(session)
         if not unjudged:
             return
         slugs, limit = listed(list(unjudged)), session.vocabulary.routes.turns_max
@@ -104,7 +105,7 @@ class MachineResult:
             for one in shown
             if one.history is not None
         }
-        examples, tools = self.session.tables.examples, self.session.tool_answers()
+        examples, tools = self.session.tables.examples, outcome.tool_answers(self.session)
         sample = replace(trials.campaign.sample, examples=examples, tests=tests, tools=tools)
         notes = [notice for notice in trials.campaign.notices if not notice.fails]
         campaign = replace(trials.campaign, name=name, sample=sample, notices=notes)

@@ -17,6 +17,7 @@ from hypothesis.errors import Flaky
 from hypothesis.stateful import run_state_machine_as_test
 
 from sagaproof._checks.mistakes import is_specific
+from sagaproof._machine import outcome
 from sagaproof._machine.budget import SearchStopped
 from sagaproof._machine.drawing import has_own_rules, independent_examples
 from sagaproof._machine.grid import Grid
@@ -213,7 +214,8 @@ class _Search:
         """Run Hypothesis. It stops at a new problem, so for a baseline it is restarted to find the others."""
         session = self._session
         stage = "no faults:" if fault_free else f"{session.levels[level].name}:"
-        while session.trials.settings.has_baseline or fault_free or session.failing is None:
+        has_failed = any(results.seen for results in session.levels[: level + 1])
+        while session.trials.settings.has_baseline or fault_free or not has_failed:
             session.passed_over.update(session.level.seen)
             only_counts = len(self._raised) >= _RESTARTS_MAX
             session.begin_examples(level, fault_free=fault_free, only_counts=only_counts)
@@ -272,7 +274,7 @@ class _Search:
 
     def _add_notes(self) -> None:
         session = self._session
-        for text, gap in session.unmodelled_gaps():
+        for text, gap in outcome.unmodelled_gaps(session):
             session.trials.runner.note(text, gap)
         if (limit := session.vocabulary.routes.turns_max) is not None:
             text = f"the agent seems to allow {plural(limit, 'turn')} of tool calls, so no script has more"
@@ -287,7 +289,7 @@ class _Search:
             why = "fail-fast is on" if session.trials.settings.fail_fast else "report_multiple_bugs is off"
             session.notices.append(note(f"the search stopped early, at the first problem, because {why}"))
         elif Phase.generate in self._how.phases and (session.has_tried_tools or session.is_complete):
-            session.note_untested()
+            outcome.note_untested(session)
         if session.budget.is_used_up and not session.level.seen:
             text = "the budget was used up before the search was complete. Raise runs or seconds"
             session.trials.runner.note(text, "budget used up")
@@ -316,7 +318,7 @@ def _run_hypothesis(machine: type[AgentRules], session: Session, how: settings) 
         with independent_examples():
             run_state_machine_as_test(machine, settings=how)
     except SearchEnded as ended:
-        if isinstance(ended.error, Violation):
+        if not isinstance(ended.error, SagaproofError):
             return ended.error
         raise ended.error from ended.error.__cause__
     except SagaproofError:

@@ -1,6 +1,6 @@
 """The state that all examples of one machine share: their runs, their statistics and their failures."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from math import inf
 from typing import Final
@@ -12,7 +12,7 @@ from sagaproof._checks.mistakes import is_specific
 from sagaproof._machine.budget import Budget, SearchStopped
 from sagaproof._machine.choices import Choices
 from sagaproof._machine.disputed_hints import disputed_hints
-from sagaproof._machine.judged_rules import FAILED_UNDO, ORDER, PIVOT, JudgedRules
+from sagaproof._machine.judged_rules import JudgedRules
 from sagaproof._machine.level_results import LevelResults
 from sagaproof._machine.live_run import LiveRun
 from sagaproof._machine.open_cells import OpenCells
@@ -21,27 +21,22 @@ from sagaproof._machine.run_script import Kind, Place, ScriptRun, ScriptRuns, ca
 from sagaproof._machine.shrinking import run_if_possible, shrunk
 from sagaproof._machine.statistics import Tables, ToolCount
 from sagaproof._machine.systematic_runs import SystematicRuns
-from sagaproof._machine.untested_tools import untested_tools, with_exception
 from sagaproof._machine.vocabulary import Vocabulary
 from sagaproof._model.history import History
-from sagaproof._model.notice import Notice, note
+from sagaproof._model.notice import Notice
 from sagaproof._model.plan import EMPTY, Injection, Plan
-from sagaproof._model.point import Phase
 from sagaproof._model.script import Script
 from sagaproof._model.updates.judge import judged
 from sagaproof._problems.cause import Cause
 from sagaproof._run.agent import MissingField
 from sagaproof._run.unmodelled import UnmodelledRequests
-from sagaproof._search.campaign import Reach, ToolAnswers
+from sagaproof._search.campaign import ToolAnswers
 from sagaproof._search.candidates import cells_of
 from sagaproof._search.coverage import Coverage
-from sagaproof._search.explorer import Progress
 from sagaproof.errors import SagaproofError
 
 _RUNS_OF_A_FAILURE: Final = 200
 """A failing machine goes on until it has judged this many runs, which may show more problems."""
-
-_RUNS_PER_TOOL_AND_FAULT: Final = 10
 
 _STALL_MAX: Final = 20
 """Shrinking ends after this many attempts that fail to improve a replayable script and plan. Hypothesis
@@ -57,9 +52,9 @@ class Violation(AssertionError):
 
 
 class SearchEnded(BaseException):
-    """Carries a harness error or a sufficiently shrunk violation past Hypothesis, to end its shrinking."""
+    """Carries a harness error, or a failure that is shrunk far enough, past Hypothesis."""
 
-    def __init__(self, error: SagaproofError | Violation) -> None:
+    def __init__(self, error: Exception) -> None:
         super().__init__(error)
         self.error = error
 
@@ -94,6 +89,7 @@ class Session:
         has_called_tools: Whether it has called each tool.
         has_tried_rules: Whether it has made the runs for the three rules.
         has_tried_tools: Whether it has made those for the table of tools too.
+        last_run: The number of judged runs after which it stops, once it has a problem and has tried the tools.
         stops_at_first: Whether the search ends with the first specific problem.
         has_rollback: Whether the agent offers `give_up`, or has compensated anything in any run.
         found: The shrunk trial of each kind that is reported.
@@ -152,7 +148,7 @@ class Session:
         self._is_fault_free = self._only_counts = self._is_shrinking = False
         self._smallest: Violation | None = None
         self._stalled = self._runs_judged = 0
-        self._last_run = inf
+        self.last_run = inf
         self._run: LiveRun | None = None
         self._usual: History | None = None
         """The fault-free run of the last example that had a fault."""
@@ -185,7 +181,7 @@ class Session:
             return
         if self.stops_at_first and any(level.has_specific_problem for level in self.levels):
             raise SearchStopped
-        if self.has_tried_tools and self._runs_judged >= self._last_run:
+        if self.has_tried_tools and self._runs_judged >= self.last_run:
             raise SearchStopped
         self.budget.allow_run()
 
@@ -220,6 +216,8 @@ class Session:
             if not isinstance(failure, SagaproofError):
                 failure.add_note(f"Faults injected so far: {self.trials.runner.world.gate.plan or 'none'}")
         run.abandon()
+        if isinstance(failure, Exception) and self.is_searching and self.budget.is_out_of_time:
+            raise SearchEnded(failure)
 
     def finish_run(self, steps: Sequence[str], rule_of: Mapping[str, str]) -> None:
         """End the current run and judge it. `rule_of` names the rule of each call id."""
@@ -369,87 +367,6 @@ class Session:
         if not has_failed or self.trials.settings.has_baseline:
             self.cells.add(trial, level, is_generated=is_generated, fails_last_call=fails_last_call)
 
-    def conclude(self) -> None:
-        """Finish the campaign of the level that is reported."""
-        unfinished = ""
-        if not self.trials.settings.faults:
-            unfinished = "no faults were requested (faults=0)"
-        elif self.budget.is_used_up:
-            unfinished = "the budget ran out"
-        elif self.failing is not None and not (self.is_complete and self.trials.settings.has_baseline):
-            unfinished = "the search stopped at a problem"
-        elif not self.is_complete:
-            unfinished = "the search ended early"
-        reach = Reach(frozenset(self.level.possible), unfinished, self.has_tried_tools or self.is_complete)
-        self.trials.conclude(self.found, {kind.problem for kind in self.omitted}, reach)
-
-    def unjudged_rules(self) -> dict[str, str]:
-        """Return the checks of the three rules that should have been judged and were not, with the reason."""
-        rules, vocabulary = self.rules, self.vocabulary
-        can_fail_undos = any(where.phase is Phase.UNDO for where, _ in self.level.possible)
-        reasons = dict(rules.missed(can_fail_undos=can_fail_undos, declared_pivots=vocabulary.irreversible))
-        if self.budget.is_used_up and not self.has_tried_rules:
-            has_no_pivot = self.has_called_tools and not (rules.pivots or vocabulary.irreversible)
-            due = (ORDER, FAILED_UNDO) if has_no_pivot else (ORDER, PIVOT, FAILED_UNDO)
-            reasons = {slug: "the budget was used up first" for slug in due if slug not in rules.judged}
-        applied = {check.slug for check in self.trials.subject.checks}
-        return {slug: reason for slug, reason in reasons.items() if slug in applied}
-
-    def progress(self) -> Progress:
-        """Return how far the search is. The runs of open cells reveal about as many further ones."""
-        budget, own = self.budget, self.levels[-1].trials
-        expected = self.runs_due + 2 * len(self.cells)
-        if not self.has_tried_tools:  # most cells are not known yet
-            usual = _RUNS_PER_TOOL_AND_FAULT * len(self.vocabulary.tools) * len(own.kinds)
-            expected = max(expected, self.runs_due + usual - budget.runs)
-        expected = 0 if self._last_run < inf else min(expected, budget.runs_left)
-        problems = len(self.failing.seen) if self.failing else 0
-        return Progress(0, budget.runs, 0, problems, expected, own.settings)
-
-    def unmodelled_gaps(self) -> Iterator[tuple[str, str]]:
-        """Yield the text and the name of a gap for each request that a dialect does not model."""
-        for tool in self.vocabulary.unmodelled:
-            why = with_exception(self.vocabulary.excluded[tool], tool, self.vocabulary)
-            yield f"the tool {tool} was left out: {why}", f"the tool {tool}"
-        for tool, error in self.unmodelled.by_tool.items():
-            yield f"the tool {tool} was not judged in some runs: {error}", f"the tool {tool}"
-        for error in self.unmodelled.without_tool():
-            yield f"some runs were not judged: {error}", "unmodelled requests"
-
-    def note_untested(self) -> None:
-        """Report each tool that was not tested as a gap, and note each compensation that never ran."""
-        declared = getattr(self.trials.subject.driver, "tools", ())
-        for tool, text in untested_tools(self.vocabulary, self.tables, declared).items():
-            if tool not in self.unmodelled.by_tool:
-                self.trials.runner.note(f"the tool {tool} {text}", f"the tool {tool}")
-        # Without `give_up`, no run needs to compensate the last request of a tool.
-        ignored = {"uncalled"} if self.vocabulary.routes.has_give_up else {"uncalled", "uncompensated"}
-        gaps = self.coverage.gaps(declared) if self.is_complete else ()
-        self.notices += [gap._replace(fails=False) for gap in gaps if gap.kind not in ignored]
-        if not self.vocabulary.routes.may_give_up:
-            text = "the agent has no give_up tool, so nothing is undone if the model stops without a failure"
-            self.notices.append(note(text))
-        if unmarked := [name for name, tool in self.tools.items() if tool.omits_is_error]:
-            text = "these tools return a failure without isError, so a client takes it for a result"
-            self.notices.append(note(f"{text}: {', '.join(unmarked)}"))
-
-    def tool_answers(self) -> tuple[ToolAnswers, ...]:
-        """Return the answers about each write tool, also those that the systematic runs could not call."""
-        vocabulary, tables = self.vocabulary, self.tables
-        names = dict.fromkeys(
-            [*self.tools, *tables.write_tools, *vocabulary.deferred, *vocabulary.excluded_writes]
-        )
-        # Shrunk examples are not counted, but they are shown, and the table must not contradict them.
-        shown = Tables(application_calls=tables.application_calls)
-        for trial in self.found.values():
-            shown.count_trial(trial, {})
-        exercised = tables.tools_with_effect | shown.tools_with_effect
-        return tuple(
-            self.tools.get(name) or ToolAnswers(name, is_exercised=name in exercised)
-            for name in sorted(names)
-            if name in exercised or name in self.tools or self.has_tried_tools or self.is_complete
-        )
-
     def _compared(self, history: History) -> History:
         """Return the history with the fault-free run that a replay would compare it with."""
         if history.is_aborted:
@@ -488,10 +405,10 @@ class Session:
         for cause in level.add(trial, self.tables.examples):
             if level is self.failing:
                 self.on_problem(cause)
-            if self._last_run == inf and not level.trials.settings.has_baseline:
+            if self.last_run == inf and not level.trials.settings.has_baseline:
                 # The same fault may show more at the other tools.
                 runs_min = _RUNS_OF_A_FAILURE if self.has_rollback else 0
-                self._last_run = max(runs_min, self._runs_judged + len(self.vocabulary.tools))
+                self.last_run = max(runs_min, self._runs_judged + len(self.vocabulary.tools))
 
     def _count(self, trial: ScriptRun, rule_of: Mapping[str, str]) -> None:
         level = self.levels.index(self._drawing)
