@@ -14,7 +14,6 @@ from tests.verdict_snapshot import require_verdict
 from sagaproof import AfterRestart, Answer, Script, ToolCall, agents, explore
 from sagaproof._api.campaigns import campaign_of_call
 from sagaproof._api.explored_test import exploration_of
-from sagaproof._api.machine_results import RESULTS
 from sagaproof._cli.explain import explanation_page
 from sagaproof.machine import IfFailed, around
 
@@ -189,10 +188,8 @@ def test_the_plain_loop_of_the_guide_has_no_rollback(monkeypatch):
     how = settings(max_examples=10, stateful_step_count=12, database=None, derandomize=True)
     with pytest.raises(AssertionError, match="no-rollback under no fault"):
         machine.run(how)
-    with pytest.raises(ExceptionGroup):
+    with pytest.raises(AssertionError, match="duplicate-write"):
         type("Accepting", (machine,), {"accept": {"no-rollback": "credits stand alone"}}).run(how)
-    found = {kind.problem for kind in RESULTS.pop().session.found}
-    assert found == {"duplicate-write", "mishandled-redelivery"}
 
 
 def test_the_plain_loop_that_explain_prints_passes():

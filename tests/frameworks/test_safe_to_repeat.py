@@ -27,6 +27,11 @@ NAME = "Megan Chang"  # that of the first object of any collection
 MADE_ANEW = ("id", "seen", "token")
 
 
+@pytest.fixture(autouse=True)
+def _only_the_table(monkeypatch):
+    monkeypatch.setattr("sagaproof._machine.runner._Search._fill", lambda *_: None)
+
+
 class Remote:
     def __init__(self, collection):
         self.path = f"/{collection}"
@@ -148,7 +153,7 @@ def tool_for(choice, action):
 def answers_for(choice):
     tools = [tool_for(choice, action) for one, action in FAMILY if one == choice]
     # The table comes first, so the rest of the search needs no budget.
-    (scenario,) = report_of(server_of(*tools), options={"level": "basic", "runs": 1}).scenarios
+    (scenario,) = report_of(server_of(*tools), options={"level": "basic"}).scenarios
     return {tool.name: tool.is_safe_to_repeat for tool in scenario.tools}
 
 
@@ -294,7 +299,7 @@ def after_a_look_up() -> str:
     ],
 )
 def test_an_update_that_the_fake_may_misread_is_left_open(tool, expected):
-    (scenario,) = report_of(server_of(tool), options={"level": "basic", "runs": 1}).scenarios
+    (scenario,) = report_of(server_of(tool), options={"level": "basic"}).scenarios
     assert scenario.tools[0].is_safe_to_repeat is expected
 
 
@@ -306,7 +311,7 @@ def test_the_retry_of_a_client_may_write_such_an_update_twice(update, expected):
         except httpx.TransportError:
             return update()
 
-    (scenario,) = report_of(server_of(answer), options={"level": "basic", "runs": 1}).scenarios
+    (scenario,) = report_of(server_of(answer), options={"level": "basic"}).scenarios
     assert scenario.tools[0].writes_twice is expected
 
 
@@ -413,6 +418,6 @@ def test_rows_of_a_database_count_like_objects(statement, expected, tmp_path):
             connection.execute(statement)
         return "done"
 
-    options = {"level": "basic", "runs": 1}
+    options = {"level": "basic"}
     (scenario,) = report_of(server_of(change), systems=[database(path)], options=options).scenarios
     assert [tool.is_safe_to_repeat for tool in scenario.tools] == [expected]

@@ -66,6 +66,7 @@ def signalled(project, *options, send):
     with subprocess.Popen(
         command,
         cwd=project.path,
+        env={name: value for name, value in os.environ.items() if not name.startswith("PYTEST_XDIST")},
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
@@ -129,7 +130,9 @@ def test_xdist_needs_no_option_to_show_the_problems(example):
     project = example({"test_it": AGENT + WAIT + MACHINE, "conftest": conftest})
 
     def send(process):
-        while not (project.path / "ready").exists():
+        for _ in range(3000):
+            if (project.path / "ready").exists():
+                break
             time.sleep(0.02)
         like_timeout(process)
 

@@ -178,6 +178,7 @@ class Shop(AgentMachine):
     systems = (Till,)
     tools = {"sell": {"amount": [5]}}  # noqa: RUF012
     options = {"level": "basic", "families": ["rejection"], "exclude": {"till.void=*": "it never fails"}}  # noqa: RUF012
+    call_after_end = repeat_call = None
 
 
 def shop(**attributes):

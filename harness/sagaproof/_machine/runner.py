@@ -32,7 +32,6 @@ from sagaproof._machine.three_rules import judge_three_rules
 from sagaproof._machine.tool_table import tabulate_tools
 from sagaproof._model.history import History
 from sagaproof._model.notice import note
-from sagaproof._report.formatting import listed, plural
 from sagaproof._search.stages import failed_level_note
 from sagaproof.errors import SagaproofError
 
@@ -136,8 +135,8 @@ class _Search:
         if self._has_sequences:
             judge_three_rules(session, self._sequences)
             if session.failing is None and session.rules.judged:
-                judged = listed(sorted(session.rules.judged))
-                session.on_news(f"no violation of {judged} in the first {plural(session.budget.runs, 'run')}")
+                judged = ", ".join(sorted(session.rules.judged))
+                session.on_news(f"no violation of {judged} in the first {session.budget.runs} runs")
             self._count(self._sequences.after_the_end(), is_generated=True)
             tabulate_tools(session)
         session.has_tried_rules = True
@@ -158,7 +157,7 @@ class _Search:
             if session.failing is not None and not results.trials.settings.has_baseline:
                 return
             if level != own:
-                session.on_news(f"level {results.name} passed after {plural(session.budget.runs, 'run')}")
+                session.on_news(f"level {results.name} passed after {session.budget.runs} runs")
         session.is_complete = True
 
     def _is_futile(self) -> bool:
@@ -277,7 +276,7 @@ class _Search:
         for text, gap in outcome.unmodelled_gaps(session):
             session.trials.runner.note(text, gap)
         if (limit := session.vocabulary.routes.turns_max) is not None:
-            text = f"the agent seems to allow {plural(limit, 'turn')} of tool calls, so no script has more"
+            text = f"the agent seems to limit its turns of tool calls to {limit}, so no script has more"
             session.notices.append(note(text))
         if session.level.seen and len(session.levels) > 1:
             names = [level.name for level in session.levels]

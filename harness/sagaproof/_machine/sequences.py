@@ -109,6 +109,22 @@ class Sequences:
             tools = [self._neighbour(step, -1), step]
             yield self._before_failure(_run_of(self._session, tools), *tools)
 
+    def repeated_steps(self) -> Iterator[History]:
+        """Call steps, and then the earlier ones again. A repetition must not move a step in the rollback."""
+        session, size = self._session, max(2, (self._turns(_SCRIPT_MAX) + 1) // 2)
+        for start in range(0, len(self._steps) - 1, size - 1) if session.reactions.repeats else ():
+            tools = self._steps[start : start + size]
+            run = _run_of(session, tools)
+            for call in reversed(run.draft.calls[:-1]):
+                if (
+                    call.tool in tools
+                    and not run.progress.failed
+                    and run.can_call(call.tool)
+                    and run.reach(call.tool)
+                ):
+                    run.take_turn(run.draft.new_call(call.tool, call.args))
+            yield self._before_failure(run, *tools)
+
     def around_pivots(self) -> Iterator[History]:
         """Call each pivot before the last step, and then after it."""
         *earlier, last = self._steps * (2 if len(self._steps) == 1 else 1) or [""]

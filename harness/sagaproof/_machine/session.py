@@ -89,7 +89,7 @@ class Session:
         has_called_tools: Whether it has called each tool.
         has_tried_rules: Whether it has made the runs for the three rules.
         has_tried_tools: Whether it has made those for the table of tools too.
-        last_run: The number of judged runs after which it stops, once it has a problem and has tried the tools.
+        last_run: How many runs it judges, once it has a problem and has tried the tools.
         stops_at_first: Whether the search ends with the first specific problem.
         has_rollback: Whether the agent offers `give_up`, or has compensated anything in any run.
         found: The shrunk trial of each kind that is reported.

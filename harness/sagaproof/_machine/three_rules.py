@@ -36,7 +36,7 @@ def judge_three_rules(session: Session, sequences: Sequences) -> None:
     for history in sequences.around_pivots():
         rules.start_rollbacks(history, in_each_way=True)
     rules.fail_compensations()
-    for history in chain(sequences.scripted(), sequences.dependent_steps()):
+    for history in chain(sequences.scripted(), sequences.repeated_steps(), sequences.dependent_steps()):
         rules.start_rollbacks(history)
     rules.fail_compensations()
     if not (routes.may_give_up or session.rules.has_undone_steps):

@@ -87,7 +87,8 @@ def _with_other_arguments(session: Session, tool: str, usual: History) -> Iterat
 def _without_result(session: Session, usual: History) -> Iterator[History]:
     """Yield the runs in which a fault keeps the result of the tool call from the model, which repeats it."""
     relays = {one.point for one in usual.events[usual.asked_at[-1] :] if isinstance(one, Relayed)}
-    for place in session.places(usual):
+    lowest = session.levels[0].trials
+    for place in lowest.places(usual) if lowest.settings.faults else ():
         for injection in place.fitting if place.point in relays else ():
             yield session.runs.of(Run(usual.script, EMPTY.plus(injection)))
 

@@ -73,7 +73,7 @@ def play(
             Meant.run(how)
     except Found as error:
         result, trial = RESULTS.pop(), final_pass.call_args.args[1]
-        return Play(result, result.session.first[error.kind], size_of(trial))
+        return Play(result, result.session.level.first[error.kind], size_of(trial))
     return Play(RESULTS.pop(), None)
 
 

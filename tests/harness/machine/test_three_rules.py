@@ -114,6 +114,19 @@ def test_a_tool_is_called_twice_with_different_values():
     assert problems_of(machine) == ["missing-compensation"]
 
 
+class MovesARepeatedStep:
+    def run_tool(self, name, args):
+        for step in [step for step in self.booked if step[0] == name]:
+            self.booked.remove(step)
+            self.booked.append(step)
+            return {"id": step[1]}
+        return super().run_tool(name, args)
+
+
+def test_a_step_is_repeated_after_another_before_the_rollback():
+    assert problems_of(machine_of(variant(MovesARepeatedStep), {"fail_fast": True, "runs": 100})) == [ORDER]
+
+
 class Queues:
     """Sends its calls only when the model has finished."""
 
@@ -177,7 +190,7 @@ def test_a_refusal_is_no_turn_limit(refusal):
 
 def test_a_turn_limit_is_printed():
     report, _ = report_of(machine_of(variant(OldestFirst, turns=5), {"fail_fast": True}))
-    assert_any_message(report.notes, "5 turns")
+    assert_any_message(report.notes, "turns", 5)
 
 
 # No hollow pass
