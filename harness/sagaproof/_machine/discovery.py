@@ -313,14 +313,16 @@ class _Discovery:
     def _turns_until_end(self, calls: Sequence[MadeCall]) -> int | None:
         """Make calls in a cycle. Return how many turns succeed, or None if no limit has ended the run."""
         turns: int | None = None
+        # What the agent does at its limit, such as a rollback, says nothing about the last tool.
+        prober = Prober(self._trials, self._routes, self._learner, self._is_write)
         try:
-            with self._prober.run() as run:
+            with prober.run() as run:
                 log, began = self._trials.runner.world.state.log, 0
                 try:
                     for made in islice(cycle(calls), _TURNS_PROBED * len(calls)):
                         if run.can_call(made.tool) and run.turns < _TURNS_PROBED:
                             began = len(log)
-                            self._prober.call(run, made.tool, made.args)
+                            prober.call(run, made.tool, made.args)
                 finally:
                     first = next((event for event in log[began:] if isinstance(event, Responded)), None)
                     is_refused = first is not None and not first.ok

@@ -30,6 +30,7 @@ _BATCHES: Final = 3
 """The number of batches per worker into which the remaining work is split, subject to the minimum size."""
 
 _AHEAD: Final = 2
+_MACHINE_AHEAD: Final = 16
 
 type Batch = "Sequence[Plan] | Sequence[Pair] | Sequence[Run]"
 type _Submitted = tuple[Batch, Future[Any]]
@@ -115,17 +116,19 @@ class BatchExecutor:
                 raise compared.error
 
     def make(self, runs: Sequence[Run]) -> Iterator[MadeRuns]:
-        """Start the runs of a machine, and return their histories in order."""
+        """Start the runs of a machine, and return their histories in order. It may fetch them late."""
         self._min_size = _MACHINE_BATCH_RUNS
-        return self._in_order("make", OPAQUE.name, iter(runs), len(runs))
+        return self._in_order("make", OPAQUE.name, iter(runs), len(runs), _MACHINE_AHEAD)
 
-    def _in_order(self, work: str, script: str, items: Iterator[Any], count: int) -> Iterator[Any]:
-        """Submit a few batches at once, and return the result of each batch."""
+    def _in_order(
+        self, work: str, script: str, items: Iterator[Any], count: int, ahead: int = _AHEAD
+    ) -> Iterator[Any]:
+        """Submit some batches for each worker at once, and return the result of each batch."""
         if self._pool is None:
             self._pool = self._open()
         batches = self._split(items, count, self._pool.workers)
         submitted = ((batch, self._submit(work, script, batch)) for batch in batches)
-        return self._results(work, script, deque(islice(submitted, self._pool.workers * _AHEAD)), submitted)
+        return self._results(work, script, deque(islice(submitted, self._pool.workers * ahead)), submitted)
 
     def _results(
         self, work: str, script: str, ahead: deque[_Submitted], later: Iterator[_Submitted]
