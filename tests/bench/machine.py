@@ -1,4 +1,4 @@
-"""The CPU time that a default machine needs for its verdict, beside that of release 0.4.0.
+"""The CPU time that a default machine needs for its verdict, beside that of release 0.3.0.
 
 Both run the same agents in turn, each in a process of its own. Imports are not counted. The release is taken
 from the repository's history.
@@ -12,16 +12,15 @@ import tarfile
 import tempfile
 from io import BytesIO
 from pathlib import Path
-from statistics import median
 
 from tests.bench.progress import say
 
 ROOT = Path(__file__).parents[2]
-RELEASE = "5f2c7db0"
+RELEASE = "7f632e75"
 SOURCES = ("harness", "fake_systems", "scenarios")
 AGENTS = {
-    "dispatcher": "A machine that passes on a dispatcher",
-    "runtime": "A machine that passes behind `model_api`",
+    "dispatcher": "A machine that passes at `standard`",
+    "runtime": "A machine that passes at `strict`",
     "draft": "A machine that fails on an agent without a rollback",
 }
 
@@ -62,29 +61,14 @@ def measure(seeds=3, max_examples=200):
             assert all(bool(one["now"]["problems"]) == (agent == "draft") for one in rounds), rounds
             found[agent] = sorted(rounds, key=ratio)[seeds // 2]
             say(f"  {agent}")
-    pairs = [
-        [searched(ROOT, agent, seed, max_examples)["wall"] for agent in ("runtime", "workers")]
-        for seed in range(seeds)
-    ]
-    found["workers"] = median(alone / shared for alone, shared in pairs)
-    found["fifty"] = searched(ROOT, "fifty", 0, max_examples)
-    assert found["fifty"]["problems"] == ["silent-compensation-failure"]
     return found
 
 
 def result_of(figures):
     now, release = figures["now"], figures["release"]
     cost = f"{now['seconds']:.1f} s for {now['cells']} cells"
-    return f"{cost}: {ratio(figures):.2f} times the time of 0.4.0, which covers {release['cells']}"
+    return f"{cost}: {ratio(figures):.2f} times the time of 0.3.0, which covers {release['cells']}"
 
 
 def rows(figures):
-    fifty = figures["fifty"]
-    return [
-        *((text, result_of(figures[agent])) for agent, text in AGENTS.items()),
-        (
-            "The pass behind `model_api` with two workers",
-            f"{figures['workers']:.2f} times as fast, in real time",
-        ),
-        ("A swallowed timeout at one undo of fifty", f"{fifty['seconds']:.1f} s, in {fifty['runs']} runs"),
-    ]
+    return [(AGENTS[agent], result_of(one)) for agent, one in figures.items()]

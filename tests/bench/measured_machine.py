@@ -1,14 +1,13 @@
-"""Run one machine of the benchmark, and print its figures as JSON. It also has to work with release 0.4.0."""
+"""Run one machine of the benchmark, and print its figures as JSON. It also has to work with release 0.3.0."""
 
 import json
 import sys
 from contextlib import suppress
-from time import perf_counter, process_time
+from time import process_time
 
 from hypothesis import seed, settings
 from tests.bench.measured_agents import behind_runtime, first_draft, set_up
 from tests.frameworks.api_agents import chat_loop
-from tests.harness.machine import venue
 from tests.harness.machine.mutants import machine_of
 
 import sagaproof
@@ -22,38 +21,20 @@ from sagaproof._search.expected_findings import Outcome
 def machine_named(name):
     if name == "dispatcher":
         return machine_of()
-    if name == "fifty":
-        kinds = (
-            *(
-                f"{first}{second}s"
-                for first in "bcdfghk"
-                for second in ("at", "ed", "ig", "ob", "un", "am", "et")
-            ),
-            "tents",
-        )
-        return venue.machine_of(
-            venue.variant(venue.SwallowsOneTimeout, kinds=kinds, turns=60), {"fail_fast": True}
-        )
-    build = first_draft if name == "draft" else behind_runtime
-    options = {"level": "standard", "workers": 2 if name == "workers" else 1}
-    attributes = {
-        "agent": agents.model_api(build(chat_loop)),
-        "set_up": staticmethod(set_up),
-        "options": options,
-    }
+    build = behind_runtime if name == "runtime" else first_draft
+    attributes = {"agent": agents.model_api(build(chat_loop)), "set_up": staticmethod(set_up)}
     return type("Support", (AgentMachine,), attributes)
 
 
 def main(name, seeded, examples):
     machine = seed(int(seeded))(machine_named(name))
-    began, wall = process_time(), perf_counter()
+    began = process_time()
     with suppress(AssertionError, ExceptionGroup):  # its problems are in the result
         machine.run(settings(usual(), database=None, max_examples=int(examples)))
     seconds, result = process_time() - began, RESULTS.pop()
     report = build_scenario(Outcome(result.campaign(name)))
     figures = {
         "seconds": seconds,
-        "wall": perf_counter() - wall,
         "runs": result.as_json()["runs"],
         "cells": report.cells.covered,
         "problems": [problem.id for problem in report.problems],

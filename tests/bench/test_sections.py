@@ -80,7 +80,7 @@ def test_the_machine_fails_the_first_draft_and_passes_the_correct_agent():
 
     assert "no-rollback" in figures["draft"]["now"]["problems"]
     assert figures["runtime"]["now"]["problems"] == []
-    assert figures["runtime"]["now"]["cells"] >= figures["runtime"]["release"]["cells"]
+    assert figures["runtime"]["now"]["cells"] > figures["runtime"]["release"]["cells"]
 
 
 def test_the_first_example_of_the_manual_and_an_empty_test_take_turns(monkeypatch):
