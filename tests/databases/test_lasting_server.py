@@ -207,7 +207,9 @@ def kill(postgres_url, tmp_path, monkeypatch):
         (tmp_path / "test_order.py").write_text(KILLED, encoding="utf-8")
         monkeypatch.setenv("STORY", f"{postgres_url} {driver} {where} {visit} {how:d}")
         command = [sys.executable, "-m", "pytest", "-p", "no:asyncio"]
-        assert subprocess.run(command, cwd=tmp_path, check=False, timeout=120).returncode == -how
+        assert subprocess.run(command, cwd=tmp_path, check=False, timeout=120).returncode == (
+            pytest.ExitCode.INTERRUPTED if how == signal.SIGTERM else -how
+        )
 
     return kill
 

@@ -21,10 +21,9 @@ OPERATIONS: Final = "{operations}"
 _M = Mistake
 _GENERAL: Final[dict[str, str]] = {
     _M.NO_ROLLBACK: """
-        Record the compensation of each call. Run them, newest first, when a tool fails for good and when the
-        run raises. If the model may abandon a task, also offer it a give_up tool that does so. An adapter
-        (sagaproof.saga.langgraph, .pydantic_ai, .openai_agents or .mcp) does all of this. For a plain loop
-        on sagaproof.saga.Runtime, see `sagaproof explain no-rollback`.""",
+        Compensate the earlier calls when a tool fails for good or the run raises, and offer a give_up tool if
+        the model may abandon a task. An adapter (sagaproof.saga.langgraph, .pydantic_ai, .openai_agents or
+        .mcp) does both. For a plain loop on sagaproof.saga.Runtime, see `sagaproof explain no-rollback`.""",
     _M.SILENT_COMPENSATION_FAILURE: """
         Do not discard the error of {operations}, and do not report a clean rollback after it. {report}""",
     _M.COMPENSATION_AFTER_PIVOT: """

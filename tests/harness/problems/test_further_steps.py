@@ -292,7 +292,7 @@ def machine_report(known, *, reverses):
     accepted, fails = tuple(Accepted(one.problem, one.operations) for one in known), False
     with invoked(Invocation(Options(), accepted, has_baseline=True)):
         try:
-            Machine.run(settings(max_examples=3, database=None, stateful_step_count=3))
+            Machine.run(settings(max_examples=3, database=None, stateful_step_count=3, derandomize=True))
         except AssertionError, ExceptionGroup:
             fails = True
     return fails, build([Outcome(RESULTS.pop().campaign("machine"))])

@@ -160,7 +160,7 @@ STOPPED: Final = {
     "budget of a machine": clean(*ALL_HELD, examples=3, unchecked=("budget used up",)),
     "problem of a machine": OTHER_PROBLEM.model_copy(update={"examples": 3}),
     "lower level": OTHER_PROBLEM.model_copy(
-        update={"notes": (failed_level_note(["basic", "strict"], "basic"),)}
+        update={"notes": (failed_level_note(["basic", "strict"], "basic", ()),)}
     ),
 }
 

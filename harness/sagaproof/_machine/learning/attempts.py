@@ -110,7 +110,8 @@ class Attempts:
 
     def _watched(self, call: Call, tracer: Tracer, served: list[Served], reads: list[Read]) -> Attempt:
         runner = self._trials.runner
-        self._trials.before_probe()
+        if call.tool:  # without a run that starts, there is no vocabulary and so no report
+            self._trials.before_probe()
         run, result, is_ok = None, None, False
         start = None if call.tool else (0, 0)
         try:
