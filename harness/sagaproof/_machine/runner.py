@@ -154,7 +154,7 @@ class _Search:
                 self._grid.promote(self._promoted_max)
                 self._fill(level)
             results.is_searched = True
-            if session.failing is not None and not results.trials.settings.has_baseline:
+            if results.seen and not results.trials.settings.has_baseline:
                 return
             if level != own:
                 session.on_news(f"level {results.name} passed after {session.budget.runs} runs")
