@@ -10,6 +10,7 @@ from contextlib import suppress
 
 import pytest
 from tests.plugin.test_agent_output import AGENT
+from tests.plugin.test_agent_output import MACHINE as CHATTY_MACHINE
 
 pytestmark = [pytest.mark.integration, pytest.mark.usefixtures("default_sigint")]
 
@@ -23,22 +24,7 @@ WAIT = """
         pathlib.Path("waiting").touch()
         threading.Event().wait(60)
 """
-MACHINE = """
-    class Agent(AgentMachine):
-        agent = Dispatcher
-        tools = {"credit": {}}
-        options = {"faults": 0}
-        set_up = staticmethod(set_up)
-        call_tool = None
-
-        def teardown(self):
-            if self._session.failing:
-                wait()
-            super().teardown()
-
-    TestAgent = Agent.TestCase
-    TestAgent.settings = settings(max_examples=200, stateful_step_count=4, database=None, derandomize=True)
-"""
+MACHINE = CHATTY_MACHINE.replace('print("chatter")', "if self._session.failing: wait()")
 EXPLORED = """
     from sagaproof import explore
     from shop import Shop, two_orders

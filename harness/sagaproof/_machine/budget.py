@@ -29,7 +29,7 @@ class Budget:
 
     @property
     def runs_left(self) -> int:
-        """How many more runs `runs=` allows."""
+        """The number of further runs that `runs=` allows."""
         return max(0, self._settings.runs_max - self.runs)
 
     @property

@@ -304,11 +304,10 @@ class _Discovery:
             return
         calls.sort(key=lambda call: bool(self._is_write(call.tool)))
         turns = self._turns_until_end(calls[:1])
-        if turns is not None and calls[1:] and turns != self._turns_until_end([*calls[1:3], calls[0]]):
+        if turns is None or (calls[1:] and turns != self._turns_until_end([*calls[1:3], calls[0]])):
             return
-        if turns is not None:
-            has_give_up = any(GIVE_UP in offer for offer in self._routes.offers)
-            self._routes.turns_max = max(1, turns - has_give_up)
+        has_give_up = any(GIVE_UP in offer for offer in self._routes.offers)
+        self._routes.turns_max = max(1, turns - has_give_up)
 
     def _turns_until_end(self, calls: Sequence[MadeCall]) -> int | None:
         """Make calls in a cycle. Return how many turns succeed, or None if no limit has ended the run."""

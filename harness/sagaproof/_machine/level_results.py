@@ -1,4 +1,4 @@
-"""What the runs of a machine have shown at one level."""
+"""Collect the problems and the cells of one level of a machine."""
 
 from collections.abc import Iterator
 

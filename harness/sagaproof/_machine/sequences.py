@@ -87,8 +87,14 @@ class Sequences:
     def _note_supplier(self, made: MadeCall) -> None:
         for tool in self._tools:
             suppliers = self._suppliers.setdefault(tool, [])
-            if tool != made.tool and made.tool not in suppliers and len(suppliers) < _SUPPLIERS_MAX:
-                suppliers += [made.tool] if self._session.choices.ids_from(made, tool) else []
+            has_room = tool != made.tool and made.tool not in suppliers and len(suppliers) < _SUPPLIERS_MAX
+            if has_room and self._session.choices.ids_from(made, tool):
+                suppliers.append(made.tool)
+
+    @property
+    def _steps_to_order(self) -> list[str]:
+        """A single step is called twice, since it takes two to see an order."""
+        return self._steps * 2 if len(self._steps) == 1 else self._steps
 
     def scripted(self) -> Iterator[History]:
         """Play the user's scripts, to the end."""
@@ -100,7 +106,7 @@ class Sequences:
 
     def all_steps(self) -> Iterator[History]:
         """Call all steps in one script, and then in the opposite order. Each is once before another."""
-        steps, size = self._steps * (2 if len(self._steps) == 1 else 1), max(2, self._turns(_SCRIPT_MAX))
+        steps, size = self._steps_to_order, max(2, self._turns(_SCRIPT_MAX))
         for tools in (steps, steps[::-1]) if len(self._steps) > 1 else (steps,):
             for start in range(0, len(tools) - 1, size - 1):
                 yield self._run_of_working(tools[start : start + size])
@@ -116,19 +122,16 @@ class Sequences:
             tools = self._steps[start : start + size]
             run = _run_of(session, tools)
             for call in reversed(run.draft.calls[:-1]):
-                if (
-                    call.tool in tools
-                    and not run.progress.failed
-                    and run.can_call(call.tool)
-                    and run.reach(call.tool)
-                ):
-                    run.take_turn(run.draft.new_call(call.tool, call.args))
+                if call.tool in tools:
+                    _call_again(run, call.tool, call.args)
             yield self._before_failure(run, *tools)
 
     def around_pivots(self) -> Iterator[History]:
         """Call each pivot before the last step, and then after it."""
-        *earlier, last = self._steps * (2 if len(self._steps) == 1 else 1) or [""]
-        for pivot in self._pivots if earlier else ():
+        if not self._steps:
+            return
+        *earlier, last = self._steps_to_order
+        for pivot in self._pivots:
             yield self._run([*earlier, pivot, last][-self._turns(_STACK_MAX + 1) :], gives_up=False)
             yield self._run_of_working([*self._steps, pivot][-self._turns(_STACK_MAX + 1) :])
 
@@ -158,8 +161,7 @@ class Sequences:
                     continue
                 is_update = session.reactions.repeats and name in _new_values(first, session.trials)
                 for args in (other, first.args)[: 1 + is_update]:
-                    if not run.progress.failed and run.can_call(tool) and run.reach(tool):
-                        run.take_turn(run.draft.new_call(tool, dict(args)))
+                    _call_again(run, tool, args)
                 yield self._before_failure(run, tool)
 
     def after_the_end(self) -> Iterator[History]:
@@ -291,6 +293,12 @@ def _new_values(call: ToolCall, trials: ScriptRuns) -> list[str]:
     sent = ((one, state.operations[one.point.operation]) for one in events if isinstance(one, Called))
     objects = {str(one.args.get(operation.ref or "")) for one, operation in sent if operation.is_update}
     return [name for name, value in call.args.items() if objects and str(value) not in objects]
+
+
+def _call_again(run: LiveRun, tool: str, args: Mapping[str, Any]) -> None:
+    """Call a tool with these very arguments, unless the last call has failed or the tool is out of reach."""
+    if not run.progress.failed and run.can_call(tool) and run.reach(tool):
+        run.take_turn(run.draft.new_call(tool, args))
 
 
 def _run_of(session: Session, tools: Sequence[str]) -> LiveRun:

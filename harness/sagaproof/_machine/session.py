@@ -164,7 +164,7 @@ class Session:
 
     @property
     def reactions(self) -> Reactions:
-        """What the model may do."""
+        """The actions that the simulated model can take."""
         return self._reactions._replace(
             gives_up=self._reactions.gives_up and self.vocabulary.routes.may_give_up
         )

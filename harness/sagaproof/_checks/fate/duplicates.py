@@ -194,10 +194,10 @@ def _unintended(history: History, steps: list[Effect]) -> Iterator[list[Effect]]
         involved = sum(
             step.is_at_work(call.started) or step.is_at_work(repetition.started) for step in agent_steps
         )
-        alike = sum(
+        alike = (
             history.same_request(call, history.calls[one.call]) for one in effects if one.full == first.full
         )
-        if involved < 2 and (involved or alike > _most_queued(agent_steps)):
+        if involved == 1 or (not involved and sum(alike) > _most_queued(agent_steps)):
             yield [first, second]
 
 
