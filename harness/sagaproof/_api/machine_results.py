@@ -76,9 +76,10 @@ class MachineResult:
         if not unjudged:
             return
         slugs, limit = listed(list(unjudged)), session.vocabulary.routes.turns_max
-        text = f"{self.name}: no run judged {slugs}: {'; '.join(dict.fromkeys(unjudged.values()))}."
         if session.budget.is_used_up:
-            raise VacuousMachine(f"{text} Raise runs or seconds.")
+            text = f"the budget was used up before each tool was judged by {slugs}"
+            raise VacuousMachine(f"{self.name}: {text}. Raise runs or seconds.")
+        text = f"{self.name}: no run judged {slugs}: {'; '.join(unjudged.values())}."
         if limit is not None:
             text += f" The agent stops after {plural(limit, 'turn')}."
         raise VacuousMachine(

@@ -6,8 +6,6 @@ arguments are searched for with which the write tools have an effect. Calls that
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
-from dataclasses import replace
 from difflib import get_close_matches
 from itertools import cycle, islice
 from typing import Any, Final
@@ -32,7 +30,7 @@ from sagaproof._model.claim import Claim
 from sagaproof._model.event import Responded, Wrote
 from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
-from sagaproof._model.script import Script, ToolCall
+from sagaproof._model.script import Script
 from sagaproof._rest.objects import example_rows
 from sagaproof._run.stale_conversation import StaleConversation
 from sagaproof._run.unmodelled import UnusableResponse
@@ -41,7 +39,6 @@ from sagaproof._words import is_named_write, may_be_handoff
 from sagaproof.errors import LeakError, UsageError, suggest
 
 _JSON_TYPES: Final = {str: "string", int: "integer", bool: "boolean"}
-_ENDINGS_PROBED: Final = 2
 _OFFERS_MAX: Final = 32
 _TURNS_PROBED: Final = 26
 """More turns than the common limits allow, and than an example with default settings takes."""
@@ -114,7 +111,6 @@ class _Discovery:
             self._call_the_rest()
             if has_rest:
                 self._learn_remaining_responses()
-            self._find_reaction_to_giving_up()
         except SearchStopped:  # the search stops at once too, and says why
             pass
         else:
@@ -333,25 +329,6 @@ class _Discovery:
             if turns is None or isinstance(error, StaleConversation):
                 raise
         return turns
-
-    def _find_reaction_to_giving_up(self) -> None:
-        """Without a `give_up`, an agent may still tell from the last response that its model gave up."""
-        routes, search = self._routes, self._search
-        if routes.has_give_up:
-            return
-        routes.ignores_giving_up = True
-        writes = [
-            made for made in search.succeeded.values() if made.has_effect or made.tool in self._deferred
-        ]
-        alone = [
-            made for made in writes if made.tool not in search.working or not search.working[made.tool].after
-        ]
-        for made in alone[:_ENDINGS_PROBED]:
-            script = Script("probe", (ToolCall(made.tool, made.args, "c1"),))
-            with suppress(UsageError):
-                finished, given_up = map(self._trials.fault_free, (script, replace(script, give_up_after=1)))
-                has_outcome = given_up.claim in {Claim.COMPENSATED, Claim.ESCALATED}
-                routes.ignores_giving_up &= not has_outcome and len(given_up.calls) == len(finished.calls)
 
     # The tools
 

@@ -42,10 +42,10 @@ class JudgedRules:
         for slug in (ORDER, PIVOT):
             if slug in violations or (slug in passed and vacuous_mark(slug) not in passed):
                 self.judged.add(slug)
-        if self._has_free_order and len(history.compensations) > 1:
+        if self._has_free_order and len([*_compensated_steps(history)]) > 1:
             self.judged.add(ORDER)
         # The check has nothing to decide if the step may stay, as an update of a priority may.
-        if any(arrival.called.fault for undo in history.compensations for arrival in undo.arrivals):
+        if any(not undo.ok and undo.arrivals[-1].called.fault for undo in history.compensations):
             self.judged.add(FAILED_UNDO)
         self.pivots.update(effect.full for effect in pivot_effects(history))
         if len(self._undone) < 2:
@@ -60,7 +60,7 @@ class JudgedRules:
         if self._undone and pivots and PIVOT not in self.judged:
             yield PIVOT, f"no run got past {pivots[0]} with a step that could have been compensated"
         if can_fail_undos and FAILED_UNDO not in self.judged:
-            yield FAILED_UNDO, "no run had a fault at a compensation"
+            yield FAILED_UNDO, "no fault made a compensation fail"
 
 
 def _compensated_steps(history: History) -> Iterator[tuple[str, str]]:

@@ -39,9 +39,8 @@ def unjudged_rules(session: Session) -> dict[str, str]:
     can_fail_undos = any(where.phase is Phase.UNDO for where, _ in session.level.possible)
     reasons = dict(rules.missed(can_fail_undos=can_fail_undos, declared_pivots=vocabulary.irreversible))
     if session.budget.is_used_up and not session.has_tried_rules:
-        has_no_pivot = session.has_called_tools and not (rules.pivots or vocabulary.irreversible)
-        due = (ORDER, FAILED_UNDO) if has_no_pivot else (ORDER, PIVOT, FAILED_UNDO)
-        reasons = {slug: "the budget was used up first" for slug in due if slug not in rules.judged}
+        # One compensation that has failed says nothing about that of another tool.
+        reasons = dict.fromkeys((ORDER, PIVOT, FAILED_UNDO), "the budget was used up first")
     applied = {check.slug for check in session.trials.subject.checks}
     return {slug: reason for slug, reason in reasons.items() if slug in applied}
 

@@ -23,8 +23,7 @@ class Routes:
         handoffs: The tools that change the offer.
         turns_max: How many turns of calls the agent allows, or None if no limit was found.
         has_give_up: Whether the agent has a `give_up`: the method of a dispatcher, or a tool for the model.
-        ignores_giving_up: Whether it lacks that, and does nothing when its model stops without a failure.
-        may_give_up: Whether the model does stop like that. It need not if a failure starts a rollback.
+        may_give_up: Whether the model stops without a failure. It need not if a failure starts a rollback.
         needs_thread: Whether the framework calls its model from a worker thread.
         application_calls: The calls that the application makes even if the model calls no tool.
     """
@@ -33,7 +32,7 @@ class Routes:
         self.offers: list[Offer] = []
         self.handoffs: set[str] = set()
         self.turns_max: int | None = None
-        self.has_give_up = self.ignores_giving_up = self.needs_thread = False
+        self.has_give_up = self.needs_thread = False
         self.may_give_up = True
         self.application_calls: Counter[str] = Counter()
         self._edges: dict[Offer, dict[Offer, Handoff | None]] = {}

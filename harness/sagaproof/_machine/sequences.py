@@ -48,6 +48,17 @@ class Sequences:
         """An agent that sends its calls only at the end would never show them if the model gave up."""
         return self._session.reactions.gives_up and not self._session.vocabulary.deferred
 
+    def single_writes(self) -> Iterator[History]:
+        """Call each tool that has an effect, after only the calls that it needs, and finish."""
+        session = self._session
+        for tool in self._tools:
+            run = session.start_run()
+            call = call_towards(session, run, tool)
+            if run.progress.failed or not (had_effect(run, call) or tool in session.vocabulary.deferred):
+                session.abandon_run()
+            elif not (history := _ended(session, run, gives_up=False)).is_aborted:
+                yield history
+
     def stacks(self) -> Iterator[History]:
         """Call each tool after the reversible writes that have succeeded, and give up.
 

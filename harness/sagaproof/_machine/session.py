@@ -86,7 +86,6 @@ class Session:
         cells: The cells that are still open.
         unexplained: The examples whose faults have together led to a new row of the grid, with their level.
         is_complete: Whether the search has made all its runs.
-        has_called_tools: Whether it has called each tool.
         has_tried_rules: Whether it has made the runs for the three rules.
         has_tried_tools: Whether it has made those for the table of tools too.
         last_run: How many runs it judges, once it has a problem and has tried the tools.
@@ -142,7 +141,7 @@ class Session:
         self.on_problem: Callable[[Cause], None] = lambda _cause: None
         self.on_news: Callable[[str], None] = lambda _line: None
         self.is_searching = self.is_complete = self.has_tried_rules = self.has_tried_tools = False
-        self.stops_at_first = self.has_called_tools = False
+        self.stops_at_first = False
         self.has_rollback = vocabulary.routes.has_give_up
         self.runs_started = self.runs_due = 0
         self._is_fault_free = self._only_counts = self._is_shrinking = False

@@ -5,18 +5,21 @@ It takes a few runs for each tool, so a budget reaches them, and a failing machi
 
 from collections.abc import Hashable, Iterable, Iterator
 from contextlib import closing
-from itertools import chain
+from dataclasses import replace
+from itertools import chain, islice
 from typing import Final
 
 from sagaproof._machine.run_script import Place
 from sagaproof._machine.sequences import Sequences
 from sagaproof._machine.session import Session
 from sagaproof._machine.targets import visits_of
+from sagaproof._model.claim import Claim
 from sagaproof._model.history import History
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase
 from sagaproof._search.parallel.executor import Run
 
+_ENDINGS_PROBED: Final = 2
 _FURTHER_FAILURES: Final = ("500-applied", "model-fails")
 _UNDO_FAILURES: Final = 3
 """Rejected, down and timed out. After a lost response the compensation has worked."""
@@ -26,11 +29,10 @@ def judge_three_rules(session: Session, sequences: Sequences) -> None:
     """Start a rollback in each way, and then fail each compensation that has shown."""
     rules, routes, stacks = _Rules(session), session.vocabulary.routes, []
     # Most agents have no `give_up`, and roll back when a tool fails. That is enough.
-    routes.may_give_up = not routes.ignores_giving_up
+    routes.may_give_up = routes.has_give_up or _notices_giving_up(session, sequences)
     for history in sequences.stacks():
         rules.count(history)
         stacks.append(history)
-    session.has_called_tools = True
     for number, history in enumerate(sequences.all_steps()):
         rules.start_rollbacks(history, in_each_way=not number)
     for history in sequences.around_pivots():
@@ -46,6 +48,17 @@ def judge_three_rules(session: Session, sequences: Sequences) -> None:
     session.has_tried_rules = True
     for history in sequences.twice():
         rules.start_rollbacks(history)
+
+
+def _notices_giving_up(session: Session, sequences: Sequences) -> bool:
+    """Without a `give_up`, an agent may still tell from the last response that its model gave up."""
+    for finished in islice(sequences.single_writes(), _ENDINGS_PROBED):
+        script = finished.script
+        given_up = session.runs.fault_free(replace(script, give_up_after=len(script.calls)))
+        has_outcome = given_up.claim in {Claim.COMPENSATED, Claim.ESCALATED}
+        if has_outcome or len(given_up.calls) != len(finished.calls):
+            return True
+    return False
 
 
 class _Rules:

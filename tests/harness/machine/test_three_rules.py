@@ -1,10 +1,13 @@
 """A machine judges the three rules in its first runs, and does not pass without them."""
 
+from random import Random
+
 import pytest
 from tests.harness.machine import mutants
 from tests.harness.machine.test_grid import judged_runs
 from tests.harness.machine.venue import SwallowsOneTimeout, Venue, machine_of, problems_of, report_of, variant
 from tests.messages import assert_any_message, assert_message
+from tests.seeds import seed_or
 
 from sagaproof import Script, ToolCall
 from sagaproof._api.machine_results import VacuousMachine
@@ -58,10 +61,48 @@ def test_a_bug_in_the_three_rules_shows_within_150_runs(bug, problem, kinds):
     assert problems_of(machine) == [problem]
 
 
+@pytest.mark.seeded
+@pytest.mark.parametrize(
+    ("bug", "problem"), [(HallLast, ORDER), (SwallowsOneTimeout, SILENT), (IgnoresTheMail, PIVOT)]
+)
+def test_the_order_of_the_tools_changes_no_verdict(bug, problem):
+    shuffler = Random(f"{seed_or(0)} {problem}")
+    for _ in range(3):
+        names = shuffler.sample(("halls", "tents", "meals", "confirm"), 4)
+        venue = variant(bug, names=names)
+        assert problems_of(machine_of(venue, {"runs": 150, "fail_fast": True})) == [problem], names
+
+
 def test_an_agent_that_rolls_back_after_a_failure_needs_no_give_up():
     report, error = report_of(machine_of(variant(kinds=("halls", "meals"))))
     assert (report.status, report.unchecked, error) == ("clean", (), None)
     assert_any_message(report.notes, "give_up")
+
+
+class NeedsAReservation:
+    """No write works alone. It rolls back when its model stops with an apology, too."""
+
+    kinds = ("reserve", "halls", "meals")
+    arguments = {"halls": ["reserve_id"], "meals": ["reserve_id"]}  # noqa: RUF012
+
+    def run_tool(self, name, args):
+        if name == "reserve":
+            self.token = "r_7431"
+            return {"reserve_id": self.token}
+        if args.get("reserve_id") != getattr(self, "token", object()):
+            raise ValueError("reserve first")
+        return super().run_tool(name, args)
+
+    def finish(self):
+        if "could not" in self.last_words:
+            raise RuntimeError("the model gave up")
+        return "completed"
+
+
+def test_giving_up_is_tried_with_the_calls_that_a_write_needs():
+    report, _ = report_of(machine_of(variant(NeedsAReservation), {"faults": 0}))
+    assert not [note for note in report.notes if "give_up" in note]
+    assert problems_of(machine_of(variant(NeedsAReservation, OldestFirst), {"faults": 0})) == [ORDER]
 
 
 def test_its_compensations_fail_with_one_fault_too():
@@ -211,7 +252,7 @@ def test_a_rule_that_the_tools_allow_and_no_run_judges_fails_the_machine():
     assert report_of(machine_of(venue, skip_checks={"reverse-order": "one booking"}))[1] is None
 
 
-@pytest.mark.parametrize("runs", [1, 25, 40])
+@pytest.mark.parametrize("runs", [1, 25, 40, 62])
 def test_a_budget_that_ends_before_the_three_rules_is_no_pass(runs):
     report, error = report_of(machine_of(variant(kinds=MANY), {"runs": runs}))
     assert isinstance(error, VacuousMachine)

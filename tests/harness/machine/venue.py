@@ -22,6 +22,7 @@ class Venue:
     """Books a thing of each of its `kinds`, and has the tool `confirm`, which sends a mail."""
 
     kinds = ("halls", "meals", "lockers")
+    names = ()  # all tools in another order
     arguments = {}  # noqa: RUF012
     turns = 30
 
@@ -29,7 +30,7 @@ class Venue:
         self.booked, self.is_in_doubt, self.has_mailed = [], False, False
 
     def tools(self):
-        for name in (*self.kinds, "confirm"):
+        for name in self.names or (*self.kinds, "confirm"):
             fields = {field: {"type": "string"} for field in self.arguments.get(name, ())}
             schema = {"type": "object", "properties": fields, "required": [*fields]}
             yield {"type": "function", "function": {"name": name, "parameters": schema}}
@@ -59,6 +60,7 @@ class Venue:
             response = HTTP.post("https://model.test/v1/chat/completions", json=body)
             message = response.raise_for_status().json()["choices"][0]["message"]
             if not message.get("tool_calls"):
+                self.last_words = message["content"]
                 return self.finish()
             messages.append(message)
             for call in message["tool_calls"]:

@@ -38,18 +38,19 @@ def _helper_depth(places: Sequence[str]) -> int:
     depth = 0
     for count, (place, caller) in enumerate(pairwise(places), start=1):
         file, _, line = place.rpartition(":")
-        function = _function_at(file, int(line)) if line.isdigit() else None
+        function = _function_at(source_of(file), int(line)) if line.isdigit() else None
         if function is None or not _uses_parameters(function, int(line)):
             break
-        if len(_targets(function.name, {file, caller.rpartition(":")[0]})) > 1:
+        if len(_targets(function.name, source_of(file), source_of(caller.rpartition(":")[0]))) > 1:
             depth = count
     return depth
 
 
-def _targets(name: str, files: Collection[str]) -> set[tuple[str, ...]]:
+@lru_cache(maxsize=64)
+def _targets(name: str, *sources: str) -> set[tuple[str, ...]]:
     """Return what the calls of a function ask for: a method or a path as text, or a client's method."""
     targets = set()
-    for node in (node for file in files for node in ast.walk(_parsed(file))):
+    for node in (node for source in set(sources) for node in ast.walk(_tree_of(source))):
         if isinstance(node, ast.Call) and name in {
             getattr(node.func, "id", ""),
             getattr(node.func, "attr", ""),
@@ -79,17 +80,15 @@ def _mentions(node: ast.AST, names: Collection[str]) -> bool:
     return any(isinstance(one, ast.Name) and one.id in names for one in ast.walk(node))
 
 
-def _function_at(file: str, line: int) -> _Function | None:
-    around = (node for node in ast.walk(_parsed(file)) if isinstance(node, _Function) and _covers(node, line))
+@lru_cache(maxsize=64)
+def _function_at(source: str, line: int) -> _Function | None:
+    nodes = ast.walk(_tree_of(source))
+    around = (node for node in nodes if isinstance(node, _Function) and _covers(node, line))
     return max(around, key=lambda function: function.lineno, default=None)
 
 
 def _covers(node: ast.stmt | ast.expr, line: int) -> bool:
     return node.lineno <= line <= (node.end_lineno or node.lineno)
-
-
-def _parsed(file: str) -> ast.Module:
-    return _tree_of(source_of(file))
 
 
 _tree_of: Final = lru_cache(maxsize=8)(tree_of)
