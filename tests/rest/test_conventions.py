@@ -36,6 +36,16 @@ def test_an_object_is_created_read_listed_updated_and_deleted(world):
     assert effects(world) == ["create_invoice", "update_invoice", "delete_invoice"]
 
 
+@pytest.mark.parametrize("is_of_other_kind", [False, True])
+@pytest.mark.usefixtures("world")
+def test_a_parent_that_was_taken_for_an_account_stays_valid(is_of_other_kind):
+    parent = send("POST", "/v2/rooms")["id"] if is_of_other_kind else "cus_7"
+    bag = send("POST", f"/v2/holds/{parent}/bags", kilos=23)["id"]
+    send("POST", "/v2/holds", flight="LH400")
+    assert HTTP.delete(f"/v2/holds/{parent}/bags/{bag}").is_success
+    assert HTTP.post("/v2/holds/cus_8/bags", json={}).status_code == 404
+
+
 @pytest.mark.parametrize(
     ("request_line", "operation"),
     [

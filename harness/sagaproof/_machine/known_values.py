@@ -105,10 +105,9 @@ class Fields:
         return sorted(found, key=self._positions.__getitem__)
 
     def ids(self) -> Iterator[Any]:
-        """Yield the values of the fields that are named `id`."""
-        return (
-            value for label in self._by_last_noun["id"] if label.name == "id" for value in self.values[label]
-        )
+        """Yield the values of the fields named `id`. Those without an owner exist in any collection."""
+        labels = sorted(self._by_last_noun["id"], key=lambda label: bool(label.owner))
+        return (value for label in labels if label.name == "id" for value in self.values[label])
 
 
 class KnownValues:

@@ -54,6 +54,8 @@ class RestFake(System):
         """The operations that no request has shown yet, such as the deletion for a creation."""
         self._addressed: set[str] = set()
         """The collections that requests of this run have named."""
+        self._accounts: set[tuple[str, str]] = set()
+        """The references that this run has accepted although they name no object. They stay valid."""
 
     # For tests
 
@@ -71,7 +73,7 @@ class RestFake(System):
     def reset(self) -> None:
         """Forget the previous run."""
         super().reset()
-        self._addressed = set()
+        self._addressed, self._accounts = set(), set()
 
     # Operations
 
@@ -329,10 +331,11 @@ class RestFake(System):
         """Return whether a reference is wrong. One into an unknown collection may name an account."""
         row = self.row(collection, object_id) or self.objects.get(object_id)
         row = row or self.row(collection, self.id_behind(collection, object_id))
-        if row is None:
-            return collection in self._addressed or object_id == UNKNOWN_ID
-        is_other_kind = not self.is_in(row, collection) and collection in self._addressed
-        return row["_state"] == "deleted" or is_other_kind
+        if row is not None and (row["_state"] == "deleted" or self.is_in(row, collection)):
+            return bool(row["_state"] == "deleted")
+        if collection not in self._addressed and (row is not None or object_id != UNKNOWN_ID):
+            self._accounts.add((collection, object_id))
+        return (collection, object_id) not in self._accounts
 
 
 def singleton_id(route: Route) -> str:

@@ -77,8 +77,10 @@ def assumed_route(events: Sequence[Event], operations: Mapping[str, Operation]) 
 def note_unusable_response(world: World, turn: Sequence[Event], error: str, *, has_faults: bool) -> None:
     """End a run whose tool has written something and then failed, although no fault is to blame."""
     turn = before_rollback(turn)
-    if any(isinstance(event, Called) and event.fault for event in turn) or Applied not in map(type, turn):
-        return  # without a write, the failure leaves nothing that a check could object to
+    # An undo may be the rollback after a refusal, even if the refused call has named its object.
+    has_step = any(isinstance(event, Applied) and event.effect.undoes is None for event in turn)
+    if any(isinstance(event, Called) and event.fault for event in turn) or not has_step:
+        return  # without a step, the failure leaves nothing that a check could object to
     is_refused = any(isinstance(event, Responded) and not event.ok for event in turn)
     if not (is_refused and has_faults):  # an earlier fault may have left the state that is refused
         _set_error(world, turn, error)

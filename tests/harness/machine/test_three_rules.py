@@ -5,7 +5,16 @@ from random import Random
 import pytest
 from tests.harness.machine import mutants
 from tests.harness.machine.test_grid import judged_runs
-from tests.harness.machine.venue import SwallowsOneTimeout, Venue, machine_of, problems_of, report_of, variant
+from tests.harness.machine.venue import (
+    API,
+    HTTP,
+    SwallowsOneTimeout,
+    Venue,
+    machine_of,
+    problems_of,
+    report_of,
+    variant,
+)
 from tests.messages import assert_any_message, assert_message
 from tests.seeds import seed_or
 
@@ -138,6 +147,34 @@ class ReferredToFirst:
 
 def test_an_id_is_passed_from_one_tool_to_the_next():
     assert problems_of(machine_of(variant(ReferredToFirst), {"fail_fast": True})) == [ORDER]
+
+
+class NeedsItsOwnHall:
+    """Refuses a meal without any request, and then restores the stage that it has set."""
+
+    kinds = ("stage", "halls", "meals")
+    arguments = {"meals": ["hall_id"]}  # noqa: RUF012
+
+    def run_tool(self, name, args):
+        if name == "meals" and ("halls", args["hall_id"], {}) not in self.booked:
+            raise ValueError("book the hall first")
+        if name != "stage":
+            return super().run_tool(name, args)
+        before = HTTP.get(f"{API}/guests/101").raise_for_status().json()["status"]
+        HTTP.patch(f"{API}/guests/101", json={"status": "booking"}).raise_for_status()
+        self.booked.append((name, before, args))
+        return {"id": "101"}
+
+    def cancel(self, kind, number):
+        if kind != "stage":
+            return super().cancel(kind, number)
+        return HTTP.patch(f"{API}/guests/101", json={"status": number}).raise_for_status()
+
+
+def test_the_restore_after_a_refusal_is_not_taken_for_the_work_of_the_tool():
+    report, error = report_of(machine_of(variant(NeedsItsOwnHall), {"faults": 0}), examples=30)
+    assert (report.unchecked, report.problems, error) == ((), (), None)
+    assert problems_of(machine_of(variant(NeedsItsOwnHall, ReferredToFirst), {"fail_fast": True})) == [ORDER]
 
 
 class RemembersOneOfEachKind:
