@@ -5,7 +5,7 @@ starts with its simplest element, towards which Hypothesis shrinks.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from copy import deepcopy
 from itertools import cycle, islice
@@ -84,16 +84,14 @@ class Choices:
                 return self.with_references((call.tool, {**call.args, name: value}), run)
         return None
 
-    def ids_from(self, made: MadeCall, tool: str) -> dict[str, Any]:
-        """Return the arguments of a tool that can take an id which a call has returned, with that id."""
+    def ids_from(self, calls: Sequence[MadeCall], tool: str) -> dict[str, Any]:
+        """Return the ids in the results of these calls that a tool can take, by argument."""
         ids = {}
         for name, argument in self.vocabulary.tools[tool].items():
             if is_id(name) and not argument.is_listed:
-                results = _matching_results(name, [made], takes_any_id=argument.is_guess)
-                for value in [one for one in results if argument.suits(one) and one not in argument.values][
-                    :1
-                ]:
-                    ids[name] = value
+                results = _matching_results(name, calls, takes_any_id=argument.is_guess)
+                if new := [one for one in results if argument.suits(one) and one not in argument.values]:
+                    ids[name] = new[0]
         return ids
 
     def parallel_call(self, draw: Draw, run: LiveRun) -> Call:
@@ -141,7 +139,9 @@ class Choices:
 
     def _plausible(self, tool: str, run: LiveRun) -> dict[str, Any]:
         args = self._ready_arguments(tool, run)
-        return _first_values(self.vocabulary.tools[tool], run) if args is None else args
+        if args is None:
+            args = _first_values(self.vocabulary.tools[tool], run)
+        return args | self.ids_from(run.made(), tool) if tool in self.vocabulary.needs_new_ids else args
 
     def _needed_first(self, tool: str, run: LiveRun) -> str | None:
         """Return the tool that has to be called before this one can work, if it can be."""

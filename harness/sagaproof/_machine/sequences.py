@@ -18,9 +18,11 @@ from sagaproof._model.history import History
 from sagaproof._model.operation import EffectClass
 from sagaproof._model.script import Script, ToolCall
 from sagaproof._run.agent import MissingField
+from sagaproof._words import is_id
 
 _STACK_MAX: Final = 8
 _SCRIPT_MAX: Final = 16
+_LONG_SCRIPT: Final = 12
 _SUPPLIERS_MAX: Final = 2
 _STACK_WITHOUT_ROLLBACK: Final = 1
 """Deeper stacks are slow, and pay off only once the agent has shown a rollback."""
@@ -73,13 +75,8 @@ class Sequences:
         while waiting:
             has_grown, postponed = False, []
             for tool in waiting:
-                below = stack[-depth:]
-                run = _run_of(session, below)
-                call = call_towards(session, run, tool)
-                if below and (call is None or not run.is_running):
-                    run, below = session.start_run(), []
-                    call = call_towards(session, run, tool)
-                has_succeeded = call is not None and run.is_running and not run.progress.failed
+                run, call, below = self._call_after(stack[-depth:], tool)
+                has_succeeded = _has_succeeded(run, call)
                 is_needed = call is not None and _is_needed_later(session, run, call)
                 if has_succeeded and had_effect(run, call):
                     self._note_supplier(run.made()[-1])
@@ -95,11 +92,32 @@ class Sequences:
                     self._steps.append(tool)
             waiting = postponed if has_grown else []
 
+    def _call_after(self, steps: list[str], tool: str) -> tuple[LiveRun, ToolCall | None, list[str]]:
+        """Call a tool after some steps, or alone if it fails there. Return the steps that it came after.
+
+        A service may accept any account for `add_member`, until `create_account` has made one. So a call that
+        is refused gets the ids that the steps have returned, and keeps them if that helps.
+        """
+        session, needs_new_ids = self._session, self._session.vocabulary.needs_new_ids
+        run = _run_of(session, steps)
+        has_ids = tool not in needs_new_ids and bool(session.choices.ids_from(run.made(), tool))
+        call = call_towards(session, run, tool)
+        if has_ids and not _has_succeeded(run, call):
+            needs_new_ids.add(tool)
+            run = _run_of(session, steps)
+            call = call_towards(session, run, tool)
+            if not _has_succeeded(run, call):
+                needs_new_ids.remove(tool)
+        if not steps or _has_succeeded(run, call):
+            return run, call, steps
+        alone = session.start_run()
+        return alone, call_towards(session, alone, tool), []
+
     def _note_supplier(self, made: MadeCall) -> None:
         for tool in self._tools:
             suppliers = self._suppliers.setdefault(tool, [])
             has_room = tool != made.tool and made.tool not in suppliers and len(suppliers) < _SUPPLIERS_MAX
-            if has_room and self._session.choices.ids_from(made, tool):
+            if has_room and self._session.choices.ids_from([made], tool):
                 suppliers.append(made.tool)
 
     @property
@@ -125,6 +143,23 @@ class Sequences:
         for step in dict.fromkeys(steps[:1] + steps[-1:]) if not self._session.reactions.gives_up else ():
             tools = [self._neighbour(step, -1), step]
             yield self._before_failure(_run_of(self._session, tools), *tools)
+
+    def mixed_steps(self) -> Iterator[History]:
+        """Call every other step, then the rest, and then some again with other values.
+
+        That parts the tools of one service, which a rollback may group. Ten steps show a sort by text.
+        """
+        session, mixed = self._session, self._steps[::2] + self._steps[1::2]
+        size = max(2, self._turns(_SCRIPT_MAX) - 1)
+        for start in range(0, len(mixed) - 1, size):
+            run = _run_of(session, tools := mixed[start : start + size])
+            for call in [*run.draft.calls] if session.reactions.varies_arguments else ():
+                names = sorted(session.vocabulary.tools[call.tool], key=is_id)
+                others = filter(None, (session.choices.with_other_value(call, name, run) for name in names))
+                args = next(others, None)
+                if args is not None and call.tool in tools and run.turns < min(size, _LONG_SCRIPT):
+                    _call_again(run, call.tool, args)
+            yield self._before_failure(run, *tools)
 
     def repeated_steps(self) -> Iterator[History]:
         """Call steps, and then the earlier ones again. A repetition must not move a step in the rollback."""
@@ -152,7 +187,7 @@ class Sequences:
         for tool, suppliers in self._suppliers.items():
             for supplier in suppliers if tool in self._steps else ():
                 run = _run_of(session, [supplier])
-                ids = session.choices.ids_from(run.made()[-1], tool) if run.made() else {}
+                ids = session.choices.ids_from(run.made()[-1:], tool)
                 call_towards(session, run, tool, ids)
                 yield self._before_failure(run, supplier, tool)
 
@@ -343,6 +378,10 @@ def call_towards(
         if name == tool:
             return call
     return None
+
+
+def _has_succeeded(run: LiveRun, call: ToolCall | None) -> bool:
+    return call is not None and run.is_running and not run.progress.failed
 
 
 def had_effect(run: LiveRun, call: ToolCall | None) -> bool:

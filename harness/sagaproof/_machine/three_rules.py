@@ -20,7 +20,7 @@ from sagaproof._model.point import Phase
 from sagaproof._search.parallel.executor import Run
 
 _ENDINGS_PROBED: Final = 2
-_FURTHER_FAILURES: Final = ("500-applied", "model-fails")
+_FURTHER_FAILURES: Final = ("500-applied", "model-fails", "crash-after")
 _UNDO_FAILURES: Final = 3
 """Rejected, down and timed out. After a lost response the compensation has worked."""
 
@@ -38,7 +38,9 @@ def judge_three_rules(session: Session, sequences: Sequences) -> None:
     for history in sequences.around_pivots():
         rules.start_rollbacks(history, in_each_way=True)
     rules.fail_compensations()
-    for history in chain(sequences.scripted(), sequences.repeated_steps(), sequences.dependent_steps()):
+    for history in chain(
+        sequences.scripted(), sequences.mixed_steps(), sequences.repeated_steps(), sequences.dependent_steps()
+    ):
         rules.start_rollbacks(history)
     rules.fail_compensations()
     if not (routes.may_give_up or session.rules.has_undone_steps):
@@ -129,7 +131,11 @@ class _Rules:
 
     def _run(self, extensions: Iterable[tuple[History, Injection]]) -> None:
         session, pairs = self._session, list(extensions)
-        runs = [Run(history.script, history.plan.plus(injection)) for history, injection in pairs]
+        runs = []
+        for history, injection in pairs:
+            giving_up = session.reactions.giving_up_after_crash(history.script)
+            script = giving_up if giving_up and session.trials.kills(injection.fault) else history.script
+            runs.append(Run(script, history.plan.plus(injection)))
         with closing(session.runs.each_of(runs)) as histories:
             for history, pair in zip(histories, pairs, strict=True):
                 self.count(history, session.level_of(*pair))

@@ -37,6 +37,7 @@ class Vocabulary:
         exceptions: The exception behind the failure of a tool in probe runs, with its place.
         deferred: The tools whose effect comes only when the saga ends.
         has_effect: Whether any probe run had an effect.
+        needs_new_ids: The tools that are refused after a step unless they get the id that it has returned.
     """
 
     tools: Signatures
@@ -56,3 +57,4 @@ class Vocabulary:
     exceptions: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     deferred: frozenset[str] = frozenset()
     has_effect: bool = False
+    needs_new_ids: set[str] = field(default_factory=set)

@@ -2,6 +2,7 @@
 
 from random import Random
 
+import httpx
 import pytest
 from tests.harness.machine import mutants
 from tests.harness.machine.test_grid import judged_runs
@@ -18,7 +19,7 @@ from tests.harness.machine.venue import (
 from tests.messages import assert_any_message, assert_message
 from tests.seeds import seed_or
 
-from sagaproof import Script, ToolCall
+from sagaproof import Script, ToolCall, agents
 from sagaproof._api.machine_results import VacuousMachine
 from sagaproof._api.machine_settings import Invocation, invoked
 from sagaproof._api.options import Options
@@ -177,6 +178,58 @@ def test_the_restore_after_a_refusal_is_not_taken_for_the_work_of_the_tool():
     assert problems_of(machine_of(variant(NeedsItsOwnHall, ReferredToFirst), {"fail_fast": True})) == [ORDER]
 
 
+class LetsTheModelGiveUp:
+    @property
+    def names(self):
+        return (*self.kinds, "give_up")
+
+    def run_tool(self, name, args):
+        if name == "give_up":
+            raise RuntimeError("the model gave up")
+        try:
+            return super().run_tool(name, args)
+        except httpx.HTTPStatusError as error:
+            if self.is_in_doubt:
+                raise
+            return f"failed, not applied: {error.response.status_code}"
+
+
+class JoinsAnAccount(LetsTheModelGiveUp):
+    """The fake takes any `account_id` for that of a customer, until the agent has created an account."""
+
+    kinds = ("accounts", "tents", "meals")
+    arguments = {"tents": ["account_id"]}  # noqa: RUF012
+
+
+def test_a_tool_that_is_refused_after_a_step_gets_the_id_of_that_step():
+    world = {
+        "systems": [*machine_of(Venue).systems, "ledger"],
+        "set_up": staticmethod(lambda world: world.ledger.add_account("sales")),
+    }
+    venue = variant(JoinsAnAccount, SwallowsOneTimeout)
+    assert problems_of(machine_of(venue, {"runs": 60, "fail_fast": True}, **world)) == [SILENT]
+
+
+class GroupsByService:
+    def in_order_of_rollback(self):
+        steps = super().in_order_of_rollback()
+        services = [step[0] in MANY[:2] for step in steps]
+        return sorted(steps, key=lambda step: services.index(step[0] in MANY[:2]))
+
+
+class SortsNumbersAsText:
+    arguments = dict.fromkeys(MANY, ("note",))
+
+    def in_order_of_rollback(self):
+        return sorted(self.booked, key=lambda step: str(self.booked.index(step) + 1), reverse=True)
+
+
+@pytest.mark.parametrize("bug", [GroupsByService, SortsNumbersAsText])
+def test_a_rollback_has_the_steps_of_services_mixed_and_ten_of_them(bug):
+    machine = machine_of(variant(LetsTheModelGiveUp, bug, kinds=MANY[:5]), {"runs": 80, "fail_fast": True})
+    assert problems_of(machine) == [ORDER]
+
+
 class RemembersOneOfEachKind:
     arguments = {"meals": ["note"]}  # noqa: RUF012
 
@@ -240,6 +293,21 @@ def test_a_queue_that_sends_one_call_twice_has_a_duplicate():
             return super().finish()
 
     assert "duplicate-write" in problems_of(machine_of(variant(SendsTwice), {"faults": 0}))
+
+
+def test_a_rollback_follows_a_crash_after_the_pivot():
+    tasks = []
+
+    def start(prompt):
+        tasks[:] = [variant(kinds=MANY)()]
+        return tasks[0].handle(prompt)
+
+    def recover(_prompt):
+        tasks[0].roll_back()
+        return "escalated"
+
+    driver = {"agent": agents.model_api(start), "recover": agents.model_api(recover)}
+    assert PIVOT in problems_of(machine_of(Venue, {"level": "standard", "runs": 150}, **driver))
 
 
 # Turn limits
