@@ -14,6 +14,8 @@ from sagaproof._machine.sequences import Sequences
 from sagaproof._machine.session import Session
 from sagaproof._machine.targets import visits_of
 from sagaproof._model.claim import Claim
+from sagaproof._model.fault import Application, Observed
+from sagaproof._model.fault_table import FAULTS
 from sagaproof._model.history import History
 from sagaproof._model.plan import Injection
 from sagaproof._model.point import Phase
@@ -35,8 +37,9 @@ def judge_three_rules(session: Session, sequences: Sequences) -> None:
         stacks.append(history)
     for number, history in enumerate(sequences.all_steps()):
         rules.start_rollbacks(history, in_each_way=not number)
-    for history in sequences.around_pivots():
-        rules.start_rollbacks(history, in_each_way=True)
+    ending_with_pivot = None
+    for ending_with_pivot in sequences.around_pivots():
+        rules.start_rollbacks(ending_with_pivot, in_each_way=True)
     rules.fail_compensations()
     for history in chain(
         sequences.scripted(), sequences.mixed_steps(), sequences.repeated_steps(), sequences.dependent_steps()
@@ -47,6 +50,8 @@ def judge_three_rules(session: Session, sequences: Sequences) -> None:
         routes.may_give_up = True
         for history in stacks:
             rules.give_up(history)
+    if session.failing is None:
+        rules.fail_in_rarer_ways(ending_with_pivot)
     session.has_tried_rules = True
     for history in sequences.twice():
         rules.start_rollbacks(history)
@@ -69,6 +74,7 @@ class _Rules:
         self._compensations: dict[Hashable, tuple[tuple[bool, int], History, Place]] = {}
         """The best run for each compensation: others follow it there, and it has no other fault."""
         self._failed: set[Hashable] = set()
+        self._made: set[tuple[History, Injection]] = set()
 
     def count(self, history: History, level: int = 0) -> None:
         """Judge a run, and note its compensations. The grid prefers its own scripts, which are shorter."""
@@ -102,21 +108,42 @@ class _Rules:
         if session.reactions.gives_up and usual.asked_at:
             self.count(session.runs.fault_free(session.reactions.giving_up(script, len(script.calls) - 1)))
 
-    def _last_failures(self, usual: History) -> Iterator[Injection]:
-        """Yield the ways in which the last step can fail for good, and the model after it."""
-        trials, places = self._session.trials, self._session.places(usual)
+    def _last_places(self, usual: History) -> list[Place]:
+        """Return the place of the last step, and those that follow it."""
         steps = {
             call.first.point
             for call in usual.calls
             if call.phase is Phase.FORWARD and call.operation.writes and call.started > usual.asked_at[-1]
         }
-        last = max((at for at, place in enumerate(places) if place.point in steps), default=len(places))
-        for place in places[last : last + 1]:
+        places = self._session.places(usual)
+        return places[max((at for at, one in enumerate(places) if one.point in steps), default=len(places)) :]
+
+    def _last_failures(self, usual: History) -> Iterator[Injection]:
+        """Yield the ways in which the last step can fail for good, and the model after it."""
+        trials, places = self._session.trials, self._last_places(usual)
+        for place in places[:1]:
             yield from (trials.lasting(one, place) for one in place.plain_failures if one.times == 1)
         for fault in _FURTHER_FAILURES:
-            fitting = ((one, place) for place in places[last:] for one in place.fitting if one.fault == fault)
+            fitting = ((one, place) for place in places for one in place.fitting if one.fault == fault)
             if found := next(fitting, None):
                 yield trials.lasting(*found)
+
+    def fail_in_rarer_ways(self, ending_with_pivot: History | None) -> None:
+        """Fail one compensation and one pivot in each other way. Tools mostly share their error handling."""
+        for _, history, place in islice(self._compensations.values(), 1):
+            self._fail_in_each_way(history, place, is_applied=False)
+        if ending_with_pivot is not None and ending_with_pivot.asked_at:
+            for place in self._last_places(ending_with_pivot)[:1]:
+                self._fail_in_each_way(ending_with_pivot, place, is_applied=True)
+
+    def _fail_in_each_way(self, history: History, place: Place, *, is_applied: bool) -> None:
+        """Inject one fault of each family for each thing that the caller can observe, such as a status."""
+        ways: dict[Hashable, Injection] = {}
+        for injection in place.fitting:
+            fault = FAULTS[injection.fault]
+            if fault.learnt is not Observed.ANSWER and is_applied == (fault.applied is not Application.NO):
+                ways.setdefault((fault.family, fault.learnt), injection)
+        self._run((history, self._session.trials.lasting(one, place)) for one in ways.values())
 
     def fail_compensations(self) -> None:
         """Let each new compensation fail for good, all in one way before any in the next."""
@@ -130,7 +157,8 @@ class _Rules:
         )
 
     def _run(self, extensions: Iterable[tuple[History, Injection]]) -> None:
-        session, pairs = self._session, list(extensions)
+        session, pairs = self._session, [pair for pair in extensions if pair not in self._made]
+        self._made.update(pairs)
         runs = []
         for history, injection in pairs:
             giving_up = session.reactions.giving_up_after_crash(history.script)

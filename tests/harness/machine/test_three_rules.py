@@ -1,5 +1,6 @@
 """A machine judges the three rules in its first runs, and does not pass without them."""
 
+from contextlib import suppress
 from random import Random
 
 import httpx
@@ -69,6 +70,19 @@ class IgnoresADoubtfulMail:
 def test_a_bug_in_the_three_rules_shows_within_150_runs(bug, problem, kinds):
     machine = machine_of(variant(bug, kinds=kinds), {"runs": 150, "fail_fast": True})
     assert problems_of(machine) == [problem]
+
+
+class SwallowsARefusedConnection:
+    def cancel(self, kind, number):
+        with suppress(httpx.ConnectError):
+            super().cancel(kind, number)
+
+
+def test_a_compensation_fails_in_the_rarer_ways_within_150_runs_too():
+    venue = variant(SwallowsARefusedConnection, kinds=MANY[:6])
+    options = {"level": "standard", "runs": 150, "fail_fast": True}
+    skipped = {"full-picture": "its log names only the bookings"}
+    assert problems_of(machine_of(venue, options, skip_checks=skipped)) == [SILENT]
 
 
 @pytest.mark.seeded
