@@ -79,10 +79,8 @@ class SwallowsARefusedConnection:
 
 
 def test_a_compensation_fails_in_the_rarer_ways_within_150_runs_too():
-    venue = variant(SwallowsARefusedConnection, kinds=MANY[:6])
-    options = {"level": "standard", "runs": 150, "fail_fast": True}
-    skipped = {"full-picture": "its log names only the bookings"}
-    assert problems_of(machine_of(venue, options, skip_checks=skipped)) == [SILENT]
+    venue = variant(SwallowsARefusedConnection, names=MANY[:6])
+    assert problems_of(machine_of(venue, {"level": "standard", "runs": 150, "fail_fast": True})) == [SILENT]
 
 
 @pytest.mark.seeded
