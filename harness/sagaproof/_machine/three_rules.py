@@ -35,11 +35,13 @@ def judge_three_rules(session: Session, sequences: Sequences) -> None:
     for history in sequences.stacks():
         rules.count(history)
         stacks.append(history)
-    for number, history in enumerate(sequences.all_steps()):
-        rules.start_rollbacks(history, in_each_way=not number)
-    ending_with_pivot = None
-    for ending_with_pivot in sequences.around_pivots():
-        rules.start_rollbacks(ending_with_pivot, in_each_way=True)
+    all_steps, around_pivots = list[History](), list[History]()
+    for history in sequences.all_steps():
+        rules.start_rollbacks(history, in_each_way=not all_steps)
+        all_steps.append(history)
+    for history in sequences.around_pivots():
+        rules.start_rollbacks(history, in_each_way=True)
+        around_pivots.append(history)
     rules.fail_compensations()
     for history in chain(
         sequences.scripted(), sequences.mixed_steps(), sequences.repeated_steps(), sequences.dependent_steps()
@@ -51,7 +53,9 @@ def judge_three_rules(session: Session, sequences: Sequences) -> None:
         for history in stacks:
             rules.give_up(history)
     if session.failing is None:
-        rules.fail_in_rarer_ways(ending_with_pivot)
+        rules.fail_in_rarer_ways(ending_with_pivot=around_pivots[1:2])
+        for history in around_pivots[:1] + all_steps[:1]:
+            rules.fail_model(history)
     session.has_tried_rules = True
     for history in sequences.twice():
         rules.start_rollbacks(history)
@@ -128,13 +132,24 @@ class _Rules:
             if found := next(fitting, None):
                 yield trials.lasting(*found)
 
-    def fail_in_rarer_ways(self, ending_with_pivot: History | None) -> None:
-        """Fail one compensation and one pivot in each other way. Tools mostly share their error handling."""
+    def fail_in_rarer_ways(self, *, ending_with_pivot: Iterable[History]) -> None:
+        """Fail one compensation and a pivot in each other way. Tools mostly share their error handling."""
         for _, history, place in islice(self._compensations.values(), 1):
             self._fail_in_each_way(history, place, is_applied=False)
-        if ending_with_pivot is not None and ending_with_pivot.asked_at:
-            for place in self._last_places(ending_with_pivot)[:1]:
-                self._fail_in_each_way(ending_with_pivot, place, is_applied=True)
+        for history in ending_with_pivot:
+            for place in self._last_places(history)[:1] if history.asked_at else ():
+                self._fail_in_each_way(history, place, is_applied=True)
+
+    def fail_model(self, usual: History) -> None:
+        """Inject each fault of the model as late as it fits. A response that is cut off has its own path."""
+        session = self._session
+        latest = {
+            injection.fault: session.trials.lasting(injection, place)
+            for place in session.places(usual)
+            for injection in place.fitting
+            if Phase.MODEL in FAULTS[injection.fault].phases and injection.times == 1
+        }
+        self._run((usual, injection) for injection in latest.values())
 
     def _fail_in_each_way(self, history: History, place: Place, *, is_applied: bool) -> None:
         """Inject one fault of each family for each thing that the caller can observe, such as a status."""

@@ -1,5 +1,6 @@
 """A machine judges the three rules in its first runs, and does not pass without them."""
 
+import sys
 from contextlib import suppress
 from random import Random
 
@@ -81,6 +82,18 @@ class SwallowsARefusedConnection:
 def test_a_compensation_fails_in_the_rarer_ways_within_150_runs_too():
     venue = variant(SwallowsARefusedConnection, names=MANY[:6])
     assert problems_of(machine_of(venue, {"level": "standard", "runs": 150, "fail_fast": True})) == [SILENT]
+
+
+class IgnoresTheMailAfterACut:
+    arguments = dict.fromkeys(MANY, ("note",))
+
+    def may_roll_back(self):
+        return isinstance(sys.exception(), ValueError) or super().may_roll_back()
+
+
+def test_a_response_is_cut_off_after_the_pivot_within_150_runs():
+    options = {"families": ["agent", "rejection"], "runs": 150, "fail_fast": True}
+    assert problems_of(machine_of(variant(IgnoresTheMailAfterACut, kinds=MANY[:8]), options)) == [PIVOT]
 
 
 @pytest.mark.seeded
