@@ -102,7 +102,7 @@ class _Rules:
         """Judge a run that finishes, and those in which the model gives up or its last write fails."""
         self.count(usual)
         self.give_up(usual)
-        if usual.asked_at and (in_each_way or not self._session.reactions.gives_up):
+        if in_each_way or not self._session.reactions.gives_up:
             failures = list(self._last_failures(usual))
             self._run((usual, one) for one in (failures if in_each_way else failures[:1]))
 
@@ -114,6 +114,8 @@ class _Rules:
 
     def _last_places(self, usual: History) -> list[Place]:
         """Return the place of the last step, and those that follow it."""
+        if not usual.asked_at:
+            return []
         steps = {
             call.first.point
             for call in usual.calls
@@ -134,11 +136,9 @@ class _Rules:
 
     def fail_in_rarer_ways(self, *, ending_with_pivot: Iterable[History]) -> None:
         """Fail one compensation and a pivot in each other way. Tools mostly share their error handling."""
-        for _, history, place in islice(self._compensations.values(), 1):
-            self._fail_in_each_way(history, place, is_applied=False)
-        for history in ending_with_pivot:
-            for place in self._last_places(history)[:1] if history.asked_at else ():
-                self._fail_in_each_way(history, place, is_applied=True)
+        self._fail_in_each_way((known[1:] for known in self._compensations.values()), is_applied=False)
+        pivots = ((run, place) for run in ending_with_pivot for place in self._last_places(run)[:1])
+        self._fail_in_each_way(pivots, is_applied=True)
 
     def fail_model(self, usual: History) -> None:
         """Inject each fault of the model as late as it fits. A response that is cut off has its own path."""
@@ -151,14 +151,15 @@ class _Rules:
         }
         self._run((usual, injection) for injection in latest.values())
 
-    def _fail_in_each_way(self, history: History, place: Place, *, is_applied: bool) -> None:
-        """Inject one fault of each family for each thing that the caller can observe, such as a status."""
-        ways: dict[Hashable, Injection] = {}
-        for injection in place.fitting:
-            fault = FAULTS[injection.fault]
-            if fault.learnt is not Observed.ANSWER and is_applied == (fault.applied is not Application.NO):
-                ways.setdefault((fault.family, fault.learnt), injection)
-        self._run((history, self._session.trials.lasting(one, place)) for one in ways.values())
+    def _fail_in_each_way(self, places: Iterable[tuple[History, Place]], *, is_applied: bool) -> None:
+        """Inject one fault of each family for each thing that the caller can observe, where it first fits."""
+        ways: dict[Hashable, tuple[History, Injection]] = {}
+        for history, place in places:
+            for injection in place.fitting:
+                fault, lasting = FAULTS[injection.fault], self._session.trials.lasting(injection, place)
+                if fault.learnt is not Observed.ANSWER and is_applied != (fault.applied is Application.NO):
+                    ways.setdefault((fault.family, fault.learnt), (history, lasting))
+        self._run(ways.values())
 
     def fail_compensations(self) -> None:
         """Let each new compensation fail for good, all in one way before any in the next."""
