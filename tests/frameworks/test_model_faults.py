@@ -223,7 +223,10 @@ def compensating_before_the_new_run():
 
     class Machine(import_module("test_support_machine").Support):
         agent = agents.langgraph(entry)
-        options = {"families": ["agent", "outage", "lost answer"]}  # noqa: RUF012
+        options = {  # noqa: RUF012
+            "families": ["agent", "outage", "lost answer"],
+            "exclude": {"desk.open_case": "nothing restarts this agent to send a case again"},
+        }
 
     return Machine
 

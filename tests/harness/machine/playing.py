@@ -9,7 +9,7 @@ from hypothesis import HealthCheck, Phase, seed, settings
 from sagaproof import AgentMachine
 from sagaproof._api.machine_results import RESULTS, MachineResult
 from sagaproof._intercept.world_handle import WorldHandle
-from sagaproof._machine import runner
+from sagaproof._machine import outcome, runner
 from sagaproof._machine.run_script import Found
 from sagaproof._machine.shrinking import shrunk
 from sagaproof._search.scenario import Scenario
@@ -86,3 +86,4 @@ def only_examples(monkeypatch):
         search._is_systematic = search._has_sequences = False
 
     monkeypatch.setattr(runner._Search, "__init__", without_systematic_runs)
+    monkeypatch.setattr(outcome, "unjudged_rules", lambda _session: {})  # that would depend on the seed

@@ -152,6 +152,16 @@ def test_still_stands_settles_a_doubt_only_if_the_state_is_right(start, profile,
     assert (getattr(saga, end)().status, profile.tier) == (status, tier)
 
 
+def test_the_case_has_the_error_of_a_check_that_could_not_settle_a_doubt(start, profile):
+    def still_stands(_step):
+        raise ConnectionError("profiles are down")
+
+    saga = start(still_stands=still_stands)
+    a_then_b(saga, profile, "request lost")
+    repeat_a(saga)
+    assert "profiles are down" in saga.finish().case.text()
+
+
 def test_a_lookup_that_shows_the_order_lets_the_pivot_pass(start, profile):
     saga = start("reversible", "compensable", lookup=profile.lookup)
     a_then_b(saga, profile, "request lost")

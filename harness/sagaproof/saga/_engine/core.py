@@ -108,6 +108,8 @@ class Core:
     original_error: BaseException | None = None
     last_failure: str | None = None
     failed_reads: dict[str, str] = field(default_factory=dict)
+    failed_checks: dict[str, str] = field(default_factory=dict)
+    """For each call, the error of the `still_stands` that was last asked to settle a doubt about it."""
     rejected_lookups: dict[str, int] = field(default_factory=dict)
     """For each call whose lookup was permanently rejected, the number of the last record at that time."""
     origins: dict[str, dict[str, Any]] = field(default_factory=dict)

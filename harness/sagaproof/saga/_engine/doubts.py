@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from functools import cache
 from typing import NamedTuple
 
-from sagaproof.saga._engine.core import Core
+from sagaproof.saga._engine.core import Core, describe_error
 from sagaproof.saga._engine.order import PATCH
 from sagaproof.saga._engine.outcomes import call_hook
 from sagaproof.saga._engine.shared_fields import (
@@ -108,6 +108,8 @@ def instructions(core: Core) -> Iterator[str]:
             f"{step.call_id}: check the value that the undo of {step.tool} leaves. It may be applied or "
             f"undone out of order with {others}, so a field that both set may be wrong."
         )
+    for call_id, error in core.failed_checks.copy().items():
+        yield f"{call_id}: its still_stands could not settle the order, because it failed: {error}"
 
 
 def _grouped(pairs: list[tuple[StepState, StepState]]) -> Iterator[tuple[StepState, str]]:
@@ -123,7 +125,11 @@ async def _not_disproved(core: Core, doubts: list[Doubt], *, should_stand: bool)
     for _, step, is_open in doubts:
         tool = core.tool(step)
         if not is_open and tool is not None and tool.still_stands is not None and step.call_id not in stands:
-            stands[step.call_id] = (await call_hook(core, tool, tool.still_stands, step)).response
+            check = await call_hook(core, tool, tool.still_stands, step)
+            stands[step.call_id] = check.response
+            core.failed_checks.pop(step.call_id, None)
+            if check.error is not None:
+                core.failed_checks[step.call_id] = core.redactor.text(describe_error(check.error))
     return [one for one in doubts if one.is_open or stands.get(one.second.call_id) is not should_stand]
 
 
