@@ -188,7 +188,7 @@ def test_the_plain_loop_of_the_guide_has_no_rollback(monkeypatch):
     how = settings(max_examples=10, stateful_step_count=12, database=None, derandomize=True)
     with pytest.raises(AssertionError, match="no-rollback under no fault"):
         machine.run(how)
-    with pytest.raises(AssertionError, match=r"billing.issue_credit cr_1 .* was applied twice"):
+    with pytest.raises(AssertionError, match=r"(?s)^mishandled-redelivery .* cr_1 .* was applied twice"):
         type("Accepting", (machine,), {"accept": {"no-rollback": "credits stand alone"}}).run(how)
 
 
